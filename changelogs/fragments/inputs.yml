@@ -18,6 +18,9 @@ breaking_changes:
     variable is your own and means something else, rename it.
 bugfixes:
   - >-
+    rollout, patch, reboot, reset and node_specs playbooks - a host with a space, a colon or a comma in its name was
+    left out, and the run passed. The ``--limit`` of an advised command missed it too.
+  - >-
     awx_setup playbook - a run without ``bcd_awx_credentials`` detached the templates' credentials. They now stay, and
     only an empty list detaches them.
   - >-

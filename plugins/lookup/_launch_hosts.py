@@ -25,7 +25,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: The hosts' names, or a pattern that matches no host.
+  description: A pattern for each host, or one that matches no host.
   type: list
   elements: str
 """
@@ -39,7 +39,7 @@ from ansible.plugins.lookup import LookupBase
 
 from ..plugin_utils.ansible_internals.import_conditions import excludes_all_hosts
 from ..plugin_utils.node_spec.launch import SPECS, read_launch
-from ..plugin_utils.play_hosts import NO_HOSTS
+from ..plugin_utils.play_hosts import NO_HOSTS, play_patterns
 from ..plugin_utils.variables import InvalidVariable
 
 
@@ -65,4 +65,4 @@ class LookupModule(LookupBase):
             if unknown := sorted(launch.keys() - set(hosts)):
                 raise AnsibleLookupError(f"The inventory has no host {unknown[0]!a}. Use its inventory name.")
             hosts = lookup_loader.get("ansible.builtin.inventory_hostnames", self._loader).run(patterns, variables)
-        return [name for name in hosts if name in launch] or NO_HOSTS
+        return play_patterns(name for name in hosts if name in launch)

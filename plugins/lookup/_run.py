@@ -59,7 +59,7 @@ from ..plugin_utils.maintenance.run.plays import (
     last_hosts,
     wave_hosts,
 )
-from ..plugin_utils.play_hosts import NO_HOSTS
+from ..plugin_utils.play_hosts import play_patterns
 
 
 class LookupModule(LookupBase):
@@ -74,8 +74,8 @@ class LookupModule(LookupBase):
         if terms[0] == "last_hosts":  # a run that has begun must report, even if it has made its import's `when` false
             drop_condition()
         answers = {
-            "wave_hosts": lambda: wave_hosts(ledger) or NO_HOSTS,
-            "last_hosts": lambda: last_hosts(ledger) or NO_HOSTS,
+            "wave_hosts": lambda: play_patterns(wave_hosts(ledger)),
+            "last_hosts": lambda: play_patterns(last_hosts(ledger)),
             "serial": lambda: batch_sizes(ledger),
             "strategy": lambda: "linear" if ledger.plan().is_lockstep else "host_pinned",
             "has_work": lambda: has_work(ledger, variables["inventory_hostname"]),

@@ -29,6 +29,7 @@ from .command_line import (
     printable_variables,
     typed_words,
 )
+from .play_hosts import host_pattern
 from .roles.maintenance_settings import ALL
 from .roles.tags import OBEYING, units_named
 from .site_playbooks import shipped_playbook
@@ -81,7 +82,8 @@ def shell_command(argv: Sequence[str], playbook: str, setting: str, shared: Coll
     """Return a playbook's command for a shell, even after a job, whose messages have no -e."""
     if parse_arguments(argv):
         return repeat_with_playbook(argv, playbook, [setting], shared, [host])
-    return shlex.join([PROGRAM, "-i", "INVENTORY", PREFIX + playbook, "--extra-vars", setting, "--limit", host])
+    limit = host_pattern([host])
+    return shlex.join([PROGRAM, "-i", "INVENTORY", PREFIX + playbook, "--extra-vars", setting, "--limit", limit])
 
 
 def has_limit(argv: Sequence[str]) -> bool:
@@ -101,7 +103,7 @@ def complete_commands(text: str, host: str, becomes: bool) -> str:
     """Add this run's arguments to the commands in a host's message, and limit them to that host."""
 
     def complete(match: re.Match[str]) -> str:
-        return playbook_command(match[1], becomes, ["--limit", host, *shlex.split(match[2])])
+        return playbook_command(match[1], becomes, ["--limit", host_pattern([host]), *shlex.split(match[2])])
 
     return HOSTS_COMMAND.sub(complete, text)
 
@@ -214,7 +216,7 @@ def _described(command: str, more: list[Argument]) -> str:
 
 def _additions(settings: Sequence[str], limit: Sequence[str] = ()) -> list[Argument]:
     arguments = [Argument("-e", setting) for setting in dict.fromkeys(settings)]
-    return [*arguments, Argument("--limit", ",".join(limit))] if limit else arguments
+    return [*arguments, Argument("--limit", host_pattern(limit))] if limit else arguments
 
 
 def _is_printable(typed: list[Argument]) -> bool:

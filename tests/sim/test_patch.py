@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import json
+import re
+from pathlib import Path
 
 import pytest
 
@@ -99,3 +101,17 @@ def test_a_driver_that_the_first_host_does_not_get_has_its_own_canary(tmp_path, 
     assert "the canary of kernel" in played.out
     assert reboots(hosts.host("a")) == 1
     assert sorted(reboots(hosts.host(name)) for name in "bc") == [0, 1]
+
+
+@pytest.mark.matrix
+def test_a_host_with_a_space_in_its_name_is_patched(tmp_path):
+    hosts = outdated_fleet(tmp_path, "gpu")
+    inventory = Path(hosts.inventory)
+    renamed = re.sub(r"(?<!/)gpu-01", "gpu 01", inventory.read_text())
+    inventory.write_text(renamed)
+
+    played = hosts.play("patch", "-e", "bcd_patch_stable_time=0")
+
+    assert played.rc == 0, played.out + played.err
+    assert "Patched and verified (1): gpu 01" in played.out
+    assert reboots(hosts.host("gpu")) == 1

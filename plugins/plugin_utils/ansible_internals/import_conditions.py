@@ -19,7 +19,7 @@ from ansible.playbook.play import Play
 from ansible.template import Templar
 from ansible.vars.hostvars import HostVars
 
-from ..play_hosts import EXCLUDED
+from ..play_hosts import EXCLUDED, play_patterns
 
 # These depend on the order, or describe the whole inventory until the play has begun.
 PLAY_HOSTS = ("ansible_play_hosts", "ansible_play_hosts_all", "ansible_play_batch", "play_hosts")
@@ -38,7 +38,7 @@ def order_hosts(pattern: Any) -> Any:
     if not excluded:
         return pattern
     play.vars = {**play.vars, EXCLUDED: list(excluded)}
-    return [*(host.name for host in hosts if host.name not in excluded), *excluded]
+    return play_patterns([*(host.name for host in hosts if host.name not in excluded), *excluded])
 
 
 def excludes_all_hosts(pattern: Any) -> bool:

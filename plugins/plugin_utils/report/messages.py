@@ -121,7 +121,7 @@ def mask_host_name(host: str, text: str) -> str:
 
 def unmask_host_name(hosts: list[str], text: str) -> str:
     """Name the hosts in a message's commands. Elsewhere, restore the name if only one host has the message."""
-    for selection in ("--limit ", "bcd_hosts="):
+    for selection in ("--limit ", "--limit '", "bcd_hosts="):
         text = text.replace(selection + HOST_PLACEHOLDER, selection + ",".join(hosts))
     return text.replace(HOST_PLACEHOLDER, hosts[0]) if len(hosts) == 1 else text
 

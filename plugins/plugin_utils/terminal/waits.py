@@ -19,6 +19,7 @@ from ..ansible_internals.values import warning_text
 from ..command_line import PREFIX, PROGRAM
 from ..fleet.gate_names import WAITS
 from ..next_command import describe_arguments, playbook_command
+from ..play_hosts import host_pattern
 from ..sentences import join_lines
 from .text import sanitize
 
@@ -37,7 +38,7 @@ class Remedy(NamedTuple):
 
     def describe(self, hosts: Iterable[str], becomes: bool = False) -> str:
         """Return the sentence for these hosts. `becomes` is whether the run's tasks have the keyword become."""
-        words = ["--limit", ",".join(hosts), *self.arguments]
+        words = ["--limit", host_pattern(hosts), *self.arguments]
         command = playbook_command(self.playbook, becomes, words) if self.playbook else describe_arguments(words)
         is_described = self.playbook and not command.startswith(PROGRAM)
         return join_lines(self.caveat, f"{self.text} {command}" if is_described else f"{self.text}: {command}")

@@ -9,6 +9,7 @@ A command takes only the hosts that its line is about. Their pools' other hosts 
 from __future__ import annotations
 
 import re
+import shlex
 import time
 from collections.abc import Collection, Mapping, Sequence
 
@@ -25,6 +26,7 @@ from ...next_command import (
     repeat_without_dry_run,
     shell_command,
 )
+from ...play_hosts import host_pattern
 from ...roles.maintenance_settings import ALL
 from ..model.blocker import (
     CANNOT_REBOOT_CONTROLLER,
@@ -247,7 +249,7 @@ class NextSteps:
 
     def _controller_step(self, host: str) -> str:
         """Return the step for the host that runs Ansible. This run's command may have a local connection."""
-        limit = describe_arguments(["--limit", host])
+        limit = describe_arguments(["--limit", host_pattern([host])])
         step = f"for {host}, run the playbook from another machine, over ssh, adding {limit}."
         if self.summary.plan_summary.has_patch:
             command = shell_command(self.argv, PATCH, "bcd_patch_unattended=false", CARRIED, host)
@@ -407,7 +409,7 @@ class NextSteps:
         """Return the setting for a limit beyond this run's bcd_hosts. A launched job gets it in place of any limit."""
         if is_launched() or set(limit).isdisjoint(self.summary.plan_summary.unnamed):
             return []
-        return [f"bcd_hosts={','.join(limit)}"]
+        return [f"bcd_hosts={shlex.quote(host_pattern(limit))}"]
 
     def _command(self, playbook: str, settings: Sequence[str], hosts: list[str]) -> str:
         """Return the command of a playbook for only these hosts."""

@@ -58,7 +58,7 @@ def choose_other_hosts(ledger: Ledger, variables: Mapping[str, Any], named: Coll
     outside = _record_scope(ledger, variables, assessed, named)
     peers = _peers_by_pool([ledger.entry(host) for host in assessed]) if outside else {}
     # AWX's templates have no limit, so a job's list of host names stands for one, and leaves the pools whole.
-    is_limit = is_launched() and set(str(variables.get("bcd_hosts")).split(",")) == named
+    is_limit = is_launched() and set(str(variables.get("bcd_hosts")).rstrip(",").split(",")) == named
     hosts = []
     for host in outside if peers else ():
         pool = str(variables["hostvars"][host].get("bcd_pool") or "")

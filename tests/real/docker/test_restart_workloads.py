@@ -280,7 +280,10 @@ def test_a_reboot_names_what_it_ends_for_good(host):
         f"host: container migration, because it is from docker compose run; {lost}"
         in maintain(host, "reboot", "--check", bcd_reboot_request="2027-01").messages
     )
-    summary = maintain(host, "reboot", bcd_reboot_request="2027-01").messages
+    run = run_with_reboots(lambda: Login(host).play("reboot", **INVENTORY, bcd_reboot_request="2027-01"), host)
+    assert run.rc == 2
+    assert "The service enabled.service has failed." in run.messages
+    summary = maintain(host, "reboot", bcd_reboot_request="2027-01", bcd_reboot_ignore_lost="servers").messages
     down = "container migration, container systemd-queue"
     failed = "service enabled.service, service wanted.service, which failed"
     assert f"Did not come back (1): host: {down}; {failed}; {lost}" in summary

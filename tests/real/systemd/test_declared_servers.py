@@ -93,3 +93,10 @@ def test_with_a_star_the_pool_stays_stopped_until_the_repair(hosts, patch):
 @pytest.mark.matrix
 def test_a_healthy_pool_finishes(patch):
     assert "Patched and verified (2)" in patch()
+
+
+@pytest.mark.matrix
+def test_enabled_services_need_no_declaration(hosts, patch):
+    first, second = hosts
+    first.run(f"echo typo | tee {TYPOS}")
+    assert_stopped(patch([]), second)

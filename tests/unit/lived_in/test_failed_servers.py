@@ -91,7 +91,8 @@ def test_a_failed_service_that_is_not_declared_ends_no_wait(host, site):
     add_service(host, APP)
     reboot = partial(site.run, "reboot", request="2027-02", servers=["app"])
     run, seconds = timed(host, reboot, "reboot", lambda: (host.services.crash(DATABASE), keep_starting(host, APP, 400)))
-    assert_done(run)
+    assert f"{DATABASE} has failed" in run.stats["failed"][NAME]
+    assert APP not in run.stats["failed"][NAME]
     assert seconds > 400
 
 

@@ -193,12 +193,14 @@ def test_monitors_alone_are_not_watched(host, site):
     assert host.now - began < 3600
 
 
-def test_a_service_that_fails_at_boot_is_named(host, site):
+def test_a_service_that_is_not_enabled_and_fails_is_named(host, site):
     host.services.add("postgresql.service", active=True)
+    host.services.disable("postgresql.service")
     add(host, "/system.slice/postgresql.service", "postgres")
     hook = after("reboot", lambda: host.services.state.update({"postgresql.service": "failed"}))
-    lost = line(patch(site, **SWITCH)(hook=hook), "Did not come back")
-    assert lost.endswith(": service postgresql.service, which failed.")
+    run = patch(site, **SWITCH)(hook=hook)
+    assert_done(run)
+    assert ": service postgresql.service, which" in line(run, "Did not come back")
 
 
 @pytest.mark.parametrize("place", ["container bench", "service tune.service", "service cron.service"])

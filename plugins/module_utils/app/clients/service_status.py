@@ -33,7 +33,21 @@ def find_stable(host: Host, processes: Sequence[Process]) -> list[str]:
     units = {process.service for process in processes if not (process.pod or process.container)}
     units.update(host.names(f"{ADMIN_UNIT_DIR}/{BOOT_TARGET}.wants"))
     names = sorted(name for name in units if re.fullmatch(r"(?!bcd-).*[^@]\.service", name))
-    return [name for name, status in _read_all_status(host, names).items() if status.is_stable]
+    return [name for name, it in _read_all_status(host, names).items() if it.is_stable and not it.is_starting]
+
+
+def find_enabled(host: Host, names: Sequence[str]) -> list[str]:
+    """Return the services that a boot starts, also through a generator or as a part of another. Raises StepFailed."""
+    enabled = set()
+    for name, values in _read_properties(host, names, "UnitFileState,WantedBy,ConsistsOf").items():
+        if values.get("UnitFileState", "").startswith("enabled") or BOOT_TARGET in values.get("WantedBy", ""):
+            enabled.update([name, *values.get("ConsistsOf", "").split()])
+    return [name for name in names if name in enabled]
+
+
+def is_any_starting(host: Host, names: Sequence[str]) -> bool:
+    """Return whether systemd has yet to finish the start of one of the services. Raises StepFailed."""
+    return any(status.is_starting for status in _read_all_status(host, names).values())
 
 
 def having_crashed(host: Host, names: Sequence[str]) -> list[str]:
@@ -43,13 +57,17 @@ def having_crashed(host: Host, names: Sequence[str]) -> list[str]:
 
 
 def _read_all_status(host: Host, names: Sequence[str]) -> dict[str, WorkloadStatus]:
+    return {name: _to_status(host, name, values) for name, values in _read_properties(host, names, VITALS).items()}
+
+
+def _read_properties(host: Host, names: Sequence[str], keys: str) -> dict[str, dict[str, str]]:
     if not names:
         return {}
-    answer = host.ask(show_query(tuple(names), VITALS))
+    answer = host.ask(show_query(tuple(names), keys))
     blocks = answer.out.strip().split("\n\n")
     if answer.rc or len(blocks) != len(names):
         raise StepFailed(f"Cannot read the state of the services: {answer.err.strip()}")
-    return {name: _to_status(host, name, dict(re.findall(r"(\w+)=(.*)", text))) for name, text in zip(names, blocks)}
+    return {name: dict(re.findall(r"(\w+)=(.*)", text)) for name, text in zip(names, blocks)}
 
 
 def _to_status(host: Host, name: str, values: Mapping[str, str]) -> WorkloadStatus:

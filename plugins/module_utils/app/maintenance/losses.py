@@ -13,14 +13,14 @@ from ...engine.host import Host
 from ...system.maintenance import unverified
 from ...system.maintenance.abilities import Loss
 from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
-from ...system.maintenance.unverified import Workloads
+from ...system.maintenance.unverified import Baseline, Workloads
 from ..clients import servers
 from ..clients.bystanders import find_running
 from ..clients.declarations import Declarations
 from ..clients.failures import find_failed
 from ..clients.model import read_processes
 from ..clients.readiness import read_status
-from ..clients.service_status import find_stable, having_crashed
+from ..clients.service_status import find_enabled, find_stable, having_crashed, is_any_starting
 from ..clients.stability import POLL_SECONDS, ReadinessTimeouts, await_stable
 from ..clients.work import find_guests
 
@@ -43,7 +43,7 @@ class Lost(NamedTuple):
     """The workloads of the baseline that do not work now."""
 
     losses: dict[str, str]  # each with a clause or ""
-    servers: dict[str, Loss]  # the declared ones
+    servers: dict[str, Loss]  # the declared ones, and the enabled services that have failed
 
 
 def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
@@ -64,6 +64,9 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
         servers.await_start(host, declared, required, timeouts)
     essential = servers.find_essential(host, timeouts)
     losses = dict.fromkeys(_await_boot(host, before, timeouts, essential) if has_rebooted else (), "")
+    enabled = _other_enabled_services(host, record["baseline"])
+    if has_rebooted and timeouts.needs_servers:
+        _await_services(host, enabled, timeouts, essential)
     entries = [Entry(CONTAINER, name, was_healthy=was_healthy) for name, was_healthy in before["containers"].items()]
     entries += [Entry(SERVICE, name) for name in having_crashed(host, before["services"])]
     problems = await_stable(host, list(dict.fromkeys([*entries, *declared])), timeouts, essential=essential)
@@ -72,10 +75,25 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
         errors = _describe_failed_servers(moment, failed, required, problems, timeouts)
         return Lost(losses=dict.fromkeys(errors, ""), servers=errors)
     losses.update(_describe_lost(moment, entries, problems, has_rebooted))
-    errors = _describe_failed_servers(moment, declared, required, problems, timeouts)
+    crashed = [Entry(SERVICE, name) for name in having_crashed(moment, enabled)]
+    errors = _describe_failed_servers(moment, [*declared, *find_failed(moment, crashed)], required, problems, timeouts)
     for title in errors:
         losses.setdefault(title, "")
     return Lost(losses, errors)
+
+
+def _other_enabled_services(host: Host, baseline: Baseline) -> list[str]:
+    """Return the enabled services that worked. Declared servers and GPU clients have stricter checks."""
+    checked = {*baseline.get("servers", ()), *baseline["abilities"].get("clients", ())}
+    enabled = find_enabled(host, baseline["workloads"]["services"])
+    return [name for name in enabled if Entry(SERVICE, name).title not in checked]
+
+
+def _await_services(host: Host, names: Sequence[str], timeouts: ReadinessTimeouts, essential: Sequence[Entry]) -> None:
+    """Wait until the boot has started the services, or a declared server has failed."""
+    deadline = host.clock() + timeouts.ready_timeout
+    while host.clock() < deadline and is_any_starting(CachedHost(host), names) and not find_failed(host, essential):
+        host.sleep(POLL_SECONDS)
 
 
 def _describe_lost(

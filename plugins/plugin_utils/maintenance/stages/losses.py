@@ -50,7 +50,7 @@ class Losses:
                 self.ended.pop(job.name, None)
 
     def count(self, facts: Facts, options: Options, *, has_paused_workloads: bool) -> list[Loss]:
-        """Ask the host what has not come back, and return the declared servers among that.
+        """Ask the host what has not come back, and return the declared servers and failed services among that.
 
         Print it too, because a verified host is about to forget it.
         """
@@ -69,7 +69,7 @@ class Losses:
                 self._remark = f"Cannot tell: {problem}"
             elif is_down and has_rebooted and not options.workloads.restart_workloads:
                 self._remark = f"Next time, set {options.restart_switch}: true."
-            if baseline and has_servers:
+            if baseline and (has_servers or not problem):
                 lost = _lost_servers(result, baseline, options)
             if SERVERS not in options.verification.ignore_lost:  # the failure names them
                 self._missing = {name: clause for name, clause in self._missing.items() if name not in lost}
@@ -89,4 +89,4 @@ def _lost_servers(result: Result, baseline: Baseline, options: Options) -> dict[
     if problem := problem_of(result):
         return {"": Loss(SERVERS, f"Cannot check the declared servers: {problem}")}
     accepted = to_abilities(baseline["abilities"]).clients if CLIENTS in options.verification.ignore_lost else ()
-    return {name: Loss(*loss) for name, loss in result["servers"].items() if name not in accepted}
+    return {name: Loss(*loss) for name, loss in result.get("servers", {}).items() if name not in accepted}

@@ -4,3 +4,10 @@ breaking_changes:
     Maintenance playbooks - a host fails with ``The service NAME has failed`` if an enabled service worked before its
     reboot and has failed since. It used to pass, so a patch that broke a database reached every host. To accept that,
     set ``bcd_maintenance_ignore_lost: [servers]``.
+  - >-
+    Maintenance playbooks - a host is skipped with ``A reboot would lose mount PATH`` if a container binds a disk or
+    share that was mounted by hand. The container used to start on the empty mount point. Add the mount to fstab.
+bugfixes:
+  - >-
+    Maintenance playbooks - after a reboot, containers were started before a share that a service, cron or a boot
+    script mounts, such as with rclone. bcd now waits for it, as for one in fstab.

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A reboot under real Docker loses a nofail mount and a mount by hand. Folders of a real disk stand in for both."""
+"""A reboot under real Docker loses a nofail mount, and would lose one by hand. Folders of a disk stand in for both."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ BLOCKED = {
     "volume": "--volume=sets:/data",
 }
 SETTINGS = {"request": "disks", "restart_workloads": True, "stable_time": 1, "ready_timeout": 2}
-BY_HAND = "(1): host: mount /models, which fstab does not mount, for container llm."
+BY_HAND = "A reboot would lose mount /models, which fstab does not mount, for container llm."
 
 
 @pytest.fixture
@@ -60,18 +60,29 @@ def running_names(host):
 
 
 def test_both_are_named_and_the_other_containers_start(host):
-    assert f"Will not come back after a reboot {BY_HAND}" in reboot(host, "--check").messages
+    assert BY_HAND in reboot(host).messages
+    assert running_names(host) == {*FREE, *BLOCKED}
 
+    host.run(f"echo '{DISK}/models /models none bind' >>/etc/fstab")
     run = reboot(host)
     assert run.rc == 2
-    assert f"Did not come back {BY_HAND}" in run.messages
     assert "Running without /srv/share: container restarts." in run.messages
     assert running_names(host) == set(FREE)
     assert host.run("ls /srv/share").stdout == ""
 
-    host.run(f"touch /run/nas; systemctl start srv-share.mount; mount --bind {DISK}/models /models")
-    host.run("docker restart llm restarts")
+    host.run("touch /run/nas; systemctl start srv-share.mount; docker restart restarts")
     assert "nothing is left to do" in reboot(host).messages
     assert running_names(host) == {*FREE, *BLOCKED}
     assert host.docker_exec("llm", "ls /data") == "weights\n"
     assert host.docker_exec("volume", "ls /data") == "images\n"
+
+
+def test_a_mount_from_a_boot_script_is_no_obstacle(host):
+    script = f"[Service]\nType=oneshot\nExecStart=mount --bind {DISK}/models /models\n"
+    host.write("/etc/systemd/system/local.service", f"{script}[Install]\nWantedBy=multi-user.target\n")
+    host.run("systemctl enable local; sed -i /srv.share/d /etc/fstab; docker rm --force restarts")
+    host.run("docker", "rm", "--force", *BLOCKED)
+    reboot(host, "-e", "bcd_reboot_ignore_lost=mounts")
+
+    assert "Rebooted and verified (1)" in reboot(host, "-e", "bcd_reboot_request=again").messages
+    assert host.docker_exec("llm", "ls /data") == "weights\n"

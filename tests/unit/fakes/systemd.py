@@ -51,6 +51,7 @@ class Systemd:
         self.state = {}
         self.loaded = {}
         self.jobs = []
+        self.active_since = {}  # by unit or mount point, in microseconds since the boot
         host.programs["systemctl"] = self.systemctl
 
     def add(self, unit, text=IDLE, active=False):
@@ -281,7 +282,7 @@ class Systemd:
     def systemctl(self, _host, argv):
         options = dict(word.partition("=")[::2] for word in argv if word.startswith("-"))
         verb, *words = (word for word in argv[1:] if not word.startswith("-"))
-        names = [word if "." in word else f"{word}.service" for word in words]
+        names = [word if "." in word or word.startswith("/") else f"{word}.service" for word in words]
         if verb == "daemon-reload":
             return self.daemon_reload()
         if verb == "is-system-running":
@@ -333,6 +334,7 @@ class Systemd:
             "ConsistsOf": lambda: " ".join(
                 other for other, text in self.loaded.items() if unit in _words(text, "Unit", "PartOf")
             ),
+            "ActiveEnterTimestampMonotonic": lambda: str(self.active_since.get(unit, 0)),
             "MainPID": lambda: "4711" if state == "active" else "0",
             "ExecStart": lambda: " ".join(f"{{ argv[]={line} ; }}" for line in self.setting(unit, "ExecStart")),
             "Environment": lambda: " ".join(self.setting(unit, "Environment")),

@@ -14,10 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from tests.unit.fakes.rdma_host import add_port
 from tests.unit.fakes.sick_host import xid
 from tests.unit.lived_in.host import NAME, PORT
-from tests.unit.lived_in.maintenance import assert_done, driver_change
+from tests.unit.lived_in.maintenance import assert_done, driver_change, snapshot
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
-from tests.unit.lived_in.workloads import line
+from tests.unit.lived_in.workloads import add, line
 
 HALF_RATE = "200 Gb/sec (4X HDR)"
 
@@ -89,17 +89,111 @@ def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, pat
 
 @pytest.mark.slow
 @on("docker")
-@pytest.mark.parametrize("end", ["lost", *(pytest.param(it, marks=pytest.mark.slow) for it in ("crash", "mounted"))])
-def test_a_mount_by_hand_is_named(host, site, end):
+@pytest.mark.parametrize("end", ["lost", "crash", "mounted"])
+def test_a_mount_by_hand_whose_loss_is_accepted_is_named(host, site, end):
     host.mount("/mnt", "nfs4")
     server = bind(host, "/mnt/models")
+    job = partial(reboot, site, restart_workloads=True, ignore_lost="mounts")
     text = "mount /mnt, which fstab does not mount, for container llm-serve-1."
-    assert text in line(reboot(site, restart_workloads=True, check=True), "Will not come back after a reboot")
+    assert text in line(job(check=True), "Will not come back after a reboot")
 
     effects = {"crash": partial(setattr, server, "lifetime", 1), "mounted": partial(host.mount, "/mnt", "nfs4")}
-    run = reboot(site, effects.get(end, lambda: None), restart_workloads=True)
+    run = job(effects.get(end, lambda: None))
     assert run.has_failed is (end == "crash")
     assert (text in line(run, "Did not come back")) is (end != "mounted")
+
+
+@pytest.fixture
+def database(host):
+    """A host that needs a patch, and has a database on a share that fstab lacks."""
+    host.put("/run/reboot-required", "")
+    host.mount("/mnt", "fuse.rclone")
+    host.run_container("database", "postgres", "", "", binds=("/mnt/database",))
+
+
+@on("docker")
+@pytest.mark.usefixtures("database")
+def test_a_share_that_was_mounted_by_hand_keeps_its_host_up_until_fstab_has_it(host, site):
+    before = snapshot(host)
+    run = site.run("patch")
+    assert "mount /mnt, which fstab does not mount, for container database." in line(run, "Skipped")
+    assert "bcd_patch_ignore_lost: [mounts]" in run.summary
+    assert snapshot(host) == before
+
+    host.put("/etc/fstab", f"{host.text('/etc/fstab')}\nnas: /mnt fuse.rclone nofail\n")
+    run = site.run("patch", hook=after("reboot", partial(host.mount, "/mnt", "fuse.rclone")))
+    assert "Patched and verified (1)" in run.summary
+    assert "postgres" in host.pids
+
+
+def serve_share(host):
+    host.services.add("rclone.service", active=True)
+    add(host, "/system.slice/rclone.service", "rclone mount nas: /mnt/")
+
+
+MOUNTERS = {
+    "service": serve_share,
+    "cron": lambda host: host.put("/var/spool/cron/crontabs/ann", "@reboot sleep 30; rclone mount nas: /mnt\n"),
+    "script": lambda host: host.services.active_since.update({"/mnt": 9, "multi-user.target": 12}),
+}
+
+
+@pytest.mark.slow
+@on("docker")
+@pytest.mark.usefixtures("database")
+@pytest.mark.parametrize("mounter", MOUNTERS)
+def test_a_share_that_the_boot_mounts_is_awaited(host, site, mounter):
+    MOUNTERS[mounter](host)
+    boots = []
+
+    def mount_late(name, perform):
+        result = perform()
+        if name == "reboot":
+            boots.append(site.clock.now)
+        elif boots and site.clock.now > boots[0] + 100:
+            host.mount("/mnt", "fuse.rclone")
+        elif boots:
+            assert "postgres" not in host.pids
+        return result
+
+    run = site.run("patch", hook=mount_late, ready_timeout=300)
+    assert "Patched and verified (1)" in run.summary
+    assert "/mnt" not in run.summary
+    assert "postgres" in host.pids
+
+
+@pytest.mark.slow
+@on("docker")
+@pytest.mark.usefixtures("database")
+def test_a_database_stays_stopped_until_its_share_is_back(host, site):
+    serve_share(host)
+    for _run in range(2):
+        assert "/mnt is no longer mounted." in site.run("patch").stats["failed"][NAME]
+        assert "postgres" not in host.pids
+
+    host.mount("/mnt", "fuse.rclone")
+    assert not site.run("patch").has_failed
+    assert "postgres" in host.pids
+
+
+@pytest.mark.slow
+@on("docker")
+@pytest.mark.usefixtures("database")
+def test_neither_a_disabled_service_nor_a_later_mount_counts_as_the_boots(host, site):
+    serve_share(host)
+    host.services.disable("rclone.service")
+    host.services.active_since.update({"/mnt": 90, "multi-user.target": 12})
+    host.put("/etc/crontab", "# @reboot mount /mnt\n@reboot mount /mnt2\n@reboot backup /mnt\n")
+    assert "mount /mnt" in line(site.run("patch"), "Skipped")
+
+
+@pytest.mark.slow
+@on("docker")
+@pytest.mark.usefixtures("database")
+def test_a_rollout_without_a_reboot_keeps_a_share_that_was_mounted_by_hand(host, site):
+    boots = host.boots
+    assert_done(driver_change(site)(restart_workloads=True))
+    assert host.boots == boots
 
 
 @pytest.mark.slow

@@ -16,10 +16,11 @@ from ...system.maintenance.paused import MOUNT, SERVICE, Entry, Work
 from ...system.maintenance.unverified import saved_baseline
 from ...system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
 from . import containers
+from .mounters import is_mounted_by_boot
 
 
 def find_manual_mounts(host: Host) -> dict[str, list[str]]:
-    """Return the running containers that bind each mount point which no boot mounts. Raises BcdError."""
+    """Return the running containers that bind each mount point which fstab and the units lack. Raises BcdError."""
     running = [it for it in containers.running_containers(host) if (it.binds or it.volumes) and not it.scheduler]
     if not running:
         return {}
@@ -31,14 +32,24 @@ def find_manual_mounts(host: Host) -> dict[str, list[str]]:
 
 
 def mounts_lost_by_reboot(host: Host) -> list[Work]:
-    """Return those mounts, also if their containers have stopped since the baseline. Raises BcdError."""
+    """Return those that no boot mounts, also if their containers have stopped since the baseline. Raises BcdError."""
     earlier = saved_baseline(host).get("manual_mounts", {})
     found = find_manual_mounts(host) | {point: names for point, names in earlier.items() if is_mounted(host, point)}
     lost = []
     for point, names in found.items():
+        if is_mounted_by_boot(host, point):
+            continue
         why = f"which fstab does not mount, for container{'s' if names[1:] else ''} {', '.join(names)}"
         lost.append(Work(f"{MOUNT} {point}", pids=[], outlasts_pause=True, why=why))
     return lost
+
+
+def read_needed_mounts(host: Host) -> dict[str, bool]:
+    """Return whether each mount point of the boot and of the containers is mounted. Raises StepFailed."""
+    points = set(saved_baseline(host).get("manual_mounts", ()))
+    with suppress(BcdError):  # a runtime may be down, which says nothing about the other mounts
+        points.update(find_manual_mounts(host))
+    return {point: is_mounted(host, point) for point in sorted(points)} | read_boot_mounts(host)
 
 
 def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
@@ -48,7 +59,7 @@ def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
     """
     lost: list[str] = []
     with suppress(BcdError):  # the verification reports what is unreadable
-        lost = lost_mounts(to_abilities(saved_baseline(host)["abilities"]), read_boot_mounts(host))
+        lost = lost_mounts(to_abilities(saved_baseline(host)["abilities"]), read_needed_mounts(host))
     if not lost:
         return {}
     points = resolve_links(host, lost)

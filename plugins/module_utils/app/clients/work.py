@@ -29,7 +29,6 @@ from .declarations import Declarations
 from .jobs import started_by_hand, training_runs
 from .model import Process, read_processes
 from .services import AUTOMATIC, is_started_by_hand
-from .storage import mounts_lost_by_reboot
 from .trees import ContainerTree, LoginTree, Tree
 
 UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd)\.")
@@ -58,7 +57,7 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
     for guest in find_guests(host):
         if guest.pid in alone and not _has_autostart(host, guest.name):
             found.append(Work(f"virtual machine {guest.name}", [guest.pid], outlasts_pause=True, why=NO_AUTOSTART))
-    return found + _users_services(host, processes, declarations) + mounts_lost_by_reboot(host)
+    return found + _users_services(host, processes, declarations)
 
 
 def find_guests(host: Host) -> list[Guest]:

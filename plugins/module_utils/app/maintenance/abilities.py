@@ -32,11 +32,11 @@ from ...system.kubernetes.probe import read_cluster
 from ...system.maintenance.abilities import Abilities
 from ...system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ...system.maintenance.unverified import saved_baseline
-from ...system.mounts import read_boot_mounts
 from ...system.slurm.probe import find_clients, read_node
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...tenants.pods import OWN_PLUGIN
 from ..clients.failures import find_failed
+from ..clients.storage import read_needed_mounts
 from .control_node import working_programs
 from .usable import read_healthy_devices
 
@@ -65,7 +65,7 @@ def read_abilities(real: Host) -> Abilities:
 
 
 def _with_mounts(host: Host, found: Abilities) -> Abilities:
-    return found._replace(mounts=read_boot_mounts(host))
+    return found._replace(mounts=read_needed_mounts(host))
 
 
 def _with_ports(host: Host, found: Abilities) -> Abilities:

@@ -38,6 +38,7 @@ from ..clients.bystanders import find_running
 from ..clients.declarations import Declarations
 from ..clients.model import Selection
 from ..clients.pause import find_clients
+from ..clients.storage import mounts_lost_by_reboot
 from ..clients.work import find_guests, find_work
 from ..diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..run import reset_record
@@ -93,7 +94,10 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection)],
         "containers": lambda context: [it._asdict() for it in find_running(context.host, selection.declarations)],
         "proxies": lambda context: [it._asdict() for it in find_proxies(context.host)],
-        "work": lambda context: [it._asdict() for it in find_work(context.host, selection.declarations)],
+        "work": lambda context: [
+            it._asdict()
+            for it in (*find_work(context.host, selection.declarations), *mounts_lost_by_reboot(context.host))
+        ],
         "guests": lambda context: [it._asdict() for it in find_guests(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }

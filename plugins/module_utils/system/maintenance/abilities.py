@@ -55,7 +55,7 @@ class Abilities(NamedTuple):
     clients: Sequence[str] = ()  # those that have a GPU open and start by themselves
     running: Sequence[str] = ()  # those, and all other services and containers: a server may open its GPU on demand
     failed: Sequence[str] = ()  # the clients of the baseline that nothing will start again
-    mounts: Mapping[str, bool] | None = None  # for each mount point of a boot: whether it is mounted. None if unknown
+    mounts: Mapping[str, bool] | None = None  # whether each needed mount point is mounted. None if unknown
     active_ports: Mapping[str, str] = {}  # the names of RDMA ports, by adapter and number
     inactive_ports: Sequence[str] = ()
     control: Sequence[str] = ()  # the programs of a control node

@@ -147,7 +147,8 @@ RULES = (
     Rule("GpuInUse", SKIP, reset.gpu_in_use_after_drain, WorkKind.RESET, Moment.DRAINED),
     Rule("NoLongerDue", SKIP, reset.is_no_longer_needed, WorkKind.RESET, Moment.START, always=True),
     Rule("HeldBack", FAIL, reset.max_disruption_forbids_reset, WorkKind.RESET, Moment.START),
-    # Would a reboot end a declared job?
+    # Would a reboot end a declared job, or lose a mount?
+    Rule("DevicesWouldBeLost", SKIP, declared_jobs.mount_would_be_lost, DISRUPTION, Moment.BEFORE_EVICTION),
     Rule("JobsRunning", SKIP, declared_jobs.job_would_survive_drain, DISRUPTION, Moment.BEFORE_EVICTION),
     Rule("JobsRunning", SKIP, declared_jobs.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN),
     # Will the host come back?

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The checks that keep any reboot from ending a declared container or service. The drain waits for declared pods."""
+"""The checks that keep any reboot from ending a declared job, a guest or a mount. The drain waits for declared pods."""
 
 from __future__ import annotations
 
@@ -10,10 +10,11 @@ from collections.abc import Collection
 
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
-from .....module_utils.system.maintenance.abilities import GUESTS
+from .....module_utils.system.maintenance.abilities import GUESTS, MOUNTS
+from .....module_utils.system.maintenance.paused import MOUNT
 from ....sentences import join_lines
 from ...model.blocker import Reason
-from ...model.names import MAX_WORKLOADS
+from ...model.names import MAX_WORKLOADS, describe_by_clause
 from ...model.work import WorkKind
 from ..occupancy import local_jobs
 from ..regressions import advise_accepting
@@ -55,6 +56,19 @@ def guest_would_be_lost(situation: Situation) -> Reason | None:
     return Reason(
         "Virtual machines that are servers need autostart.",
         f"On the host, run: {commands}. If something else starts them, {advise_accepting(options, [GUESTS])}.",
+    )
+
+
+def mount_would_be_lost(situation: Situation) -> Reason | None:
+    """After a reboot, a container would start on the empty mount point of a share that was mounted by hand."""
+    options = situation.options
+    mounts = {it.name: it.why for it in situation.facts.users.work if it.name.startswith(f"{MOUNT} /")}
+    if not mounts or MOUNTS in options.verification.ignore_lost or not _will_reboot(situation):
+        return None
+    return Reason(
+        f"A reboot would lose {describe_by_clause(mounts)}",
+        "Add it to /etc/fstab, or a container would start on an empty folder.\n"
+        f"To go on without it, {advise_accepting(options, [MOUNTS])}.",
     )
 
 

@@ -11,3 +11,6 @@ bugfixes:
   - >-
     Maintenance playbooks - after a reboot, containers were started before a share that a service, cron or a boot
     script mounts, such as with rclone. bcd now waits for it, as for one in fstab.
+  - >-
+    patch playbook - a host without a working GPU passed as the canary, so a bad driver reached the next wave. The next
+    host is now the canary, and the summary names the GPUs that still fail their test.

@@ -16,6 +16,14 @@ from .availability import has_unverified_work
 from .rollback_advice import abandoned_kernel, describe_rollback, describe_versions, versions_to_boot
 from .work.reboot import HEALTH_CAUSE, reboot_causes
 
+NO_WORKING_GPU = "no working GPU"  # among the known symptoms in a patch's record
+
+
+def lacks_working_gpu(facts: Facts) -> bool:
+    """Return whether the host runs a driver that has no GPU, or none that passed the test of its last patch."""
+    has_failed_test = NO_WORKING_GPU in facts.stored.patch.last.known
+    return bool(facts.nvidia.driver.loaded) and (has_failed_test or not facts.nvidia.lists_gpu)
+
 
 def _runs_older(facts: Facts, versions: Versions | None) -> bool:
     if versions is None:
@@ -86,6 +94,7 @@ def read_canary_state(facts: Facts, work: Work) -> CanaryState:
     return CanaryState(
         versions=describe_versions(record.canary.failed) if record.canary.failed and fault else versions,
         fault=fault,
+        lacks_gpu=lacks_working_gpu(facts),
         rollback_advice=describe_rollback(facts) if fault else "",
         has_failed_patch=has_failed_patch(facts),
         is_ignored=record.canary.is_ignored,

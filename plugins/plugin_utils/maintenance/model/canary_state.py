@@ -23,6 +23,12 @@ class CanaryState(NamedTuple):
     awaits_patch: bool = False  # and has not begun it
     predicted: str = ""  # the versions of that patch, if the host has read its updates
     needs_recovery: bool = False
+    lacks_gpu: bool = False  # that works, so running its versions shows nothing
+
+    @property
+    def is_evidence(self) -> bool:
+        """Whether the host shows that its versions work, or that they fail."""
+        return bool(self.versions) and (bool(self.fault) or not self.lacks_gpu)
 
     @property
     def has_failed(self) -> bool:
@@ -36,3 +42,4 @@ class VersionsRequest(NamedTuple):
     running: str
     is_retry: bool = False  # of its unfinished patch
     waits: bool = True  # for a canary; otherwise only a known failure counts
+    kernel_only: str = ""  # the versions without the driver, if the host loads none and so needs no canary for it

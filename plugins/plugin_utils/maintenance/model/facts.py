@@ -206,6 +206,11 @@ class NvidiaFacts(NamedTuple):
     unusable: Mapping[str, str] | None = None
     fragile_cdi_specs: Sequence[str] = ()  # those that an update of the system may outdate for good
 
+    @property
+    def lists_gpu(self) -> bool:
+        """Whether nvidia-smi lists any GPU."""
+        return any(gpu.index is not None for gpu in self.gpus or ())
+
 
 class UserFacts(NamedTuple):
     """Who uses the host."""

@@ -33,7 +33,8 @@ class Outcome(NamedTuple):
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
-    verified_versions: str = ""  # the kernel and the driver that its patch has shown to work
+    verified_versions: str = ""  # the kernel and the driver with which it has passed its patch
+    lacks_gpu: bool = False  # that works, so it has not shown that those versions do
     # For the summary
     remains: str = ""  # describes how much of the change the host has
     waiting_kernel: str = ""  # after a request without a patch
@@ -42,12 +43,18 @@ class Outcome(NamedTuple):
     updated: str = ""
     update_warnings: str = ""
     not_back: str = ""
+    gpu_failures: str = ""  # which it had before the work
     reloaded: Sequence[str] = ()  # the containers of proxies
     started_over: Sequence[str] = ()  # programs
 
     @property
     def effect(self) -> Effect | None:
         return self.blocker.effect if self.blocker else None
+
+    @property
+    def proven_versions(self) -> str:
+        """The versions on which other hosts may rely, or ""."""
+        return "" if self.lacks_gpu else self.verified_versions
 
     @property
     def has_failed(self) -> bool:

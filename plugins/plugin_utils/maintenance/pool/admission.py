@@ -81,6 +81,7 @@ class Pool:
     expected: str = ""  # of a patch that cannot be predicted
     refused: str = ""  # the failed versions that a host of this run would have got
     trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted and the installed versions
+    without_gpu: list[str] = field(default_factory=list)  # the patched hosts that have proved nothing
     failed_outside: list[str] = field(default_factory=list)  # the hosts outside the run with a failed patch
     ignored: list[str] = field(default_factory=list)  # the hosts whose failed work may fail again without a stop
     only_patched: list[str] = field(default_factory=list)  # the hosts that await a patch, and need no recovery
@@ -161,7 +162,7 @@ class Pool:
         return _kept_for(sick_peers) if sick_peers and host not in sick_peers else None
 
     def _admit_to_wave(self, host: str, now: float) -> Admission:
-        passed = self.passed()
+        passed = [name for name in self.passed() if name not in self.without_gpu]
         canary = min(self.canary, self.free_budget)
         begun = len(passed) + len(self.active)  # a skipped host gives its place to the next
         if begun >= _places(canary, len(passed)):
@@ -173,7 +174,7 @@ class Pool:
             if wait := self._wait_for_soak(host, wave, now):
                 return wait
             self.wave = wave
-            self.unprobed = [name for name in dict.fromkeys((*self.earlier, *passed)) if name not in self.active]
+            self.unprobed = [name for name in dict.fromkeys((*self.earlier, *self.passed())) if name not in self.active]
             if self.unprobed:
                 return self._admit_to_budget(host, now)
         if wave <= self.announced:
@@ -228,8 +229,10 @@ class Pool:
         if faults and not (request.is_retry and host in faults):
             self.refused = versions
             return Admission("leave", blocker=failed_versions_blocker(versions, faults, self.playbook))
-        if request.waits and request.versions and versions not in self.verified_versions:
-            return self._admit_as_canary(host, versions)
+        needed = request.kernel_only or versions
+        is_verified = needed == request.running or not {versions, needed}.isdisjoint(self.verified_versions)
+        if request.waits and request.versions and not is_verified:
+            return self._admit_as_canary(host, needed)
         return GO
 
     def _admit_as_canary(self, host: str, versions: str) -> Admission:
@@ -249,7 +252,10 @@ class Pool:
     def _record_versions(self, host: str, outcome: Outcome) -> None:
         tried = self.trying.pop(host, [])
         if outcome.verified_versions and outcome.blocker is None:
-            self.verified_versions = sorted({*self.verified_versions, *tried, outcome.verified_versions})
+            if outcome.lacks_gpu:
+                self.without_gpu.append(host)
+            else:
+                self.verified_versions = sorted({*self.verified_versions, *tried, outcome.verified_versions})
             self.failed_versions.get(outcome.verified_versions, {}).pop(host, None)
             self.expected = outcome.verified_versions
 
@@ -281,8 +287,8 @@ class Pool:
         if outcome.blocker is None:
             self.changed_at = now
             self.reserved = [name for name in self.reserved if name != host]
-            if outcome.verified_versions:
-                self.canary_dates.setdefault(outcome.verified_versions, now)
+            if outcome.proven_versions:
+                self.canary_dates.setdefault(outcome.proven_versions, now)
         elif outcome.effect is Effect.STOP_POOL and host not in self.ignored:
             self.stop(host, outcome.blocker)
 

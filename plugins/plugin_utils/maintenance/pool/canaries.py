@@ -21,7 +21,7 @@ WITHOUT_UPDATE = "If the update is the cause, wait for a newer one. A named requ
 
 def judge_versions(canary_states: Mapping[str, CanaryState]) -> tuple[list[str], dict[str, Faults]]:
     """Return the versions that work, and those that have failed on half or more of their hosts."""
-    received = Counter(canary_state.versions for canary_state in canary_states.values() if canary_state.versions)
+    received = Counter(canary_state.versions for canary_state in canary_states.values() if canary_state.is_evidence)
     faults: dict[str, Faults] = {}
     for host, canary_state in canary_states.items():
         if canary_state.fault:
@@ -45,7 +45,7 @@ def canary_dates(canary_states: Collection[CanaryState], requests: Collection[Re
     dates: dict[str, float] = {}
     for canary_state in sorted(canary_states, key=lambda canary_state: canary_state.updated_at):
         is_of_round = canary_state.request in names or cutoff == ALWAYS or 0 < cutoff <= canary_state.updated_at
-        if is_of_round and canary_state.updated_at and canary_state.versions and not canary_state.fault:
+        if is_of_round and canary_state.updated_at and canary_state.is_evidence and not canary_state.fault:
             dates.setdefault(canary_state.versions, canary_state.updated_at)
     return dates
 

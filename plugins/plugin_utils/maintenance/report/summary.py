@@ -27,12 +27,14 @@ def summarize(summary: RunSummary) -> list[Paragraph]:
     started_over = {host: sentences(", ".join(it.started_over)) for host, it in outcomes.items() if it.started_over}
     kept_out = dict.fromkeys(summary.kept_out, "Someone else or a health check keeps it out.")
     drained = {host: outcome.foreign_drain for host, outcome in outcomes.items() if outcome.foreign_drain}
+    gpu_failures = {host: outcome.gpu_failures for host, outcome in outcomes.items() if outcome.gpu_failures}
     paragraphs = [
         *_describe_changes(summary),
         *_describe_notes(summary),
         *describe_groups("Reloaded", reloaded),
         *describe_groups("Started over", started_over),
         *describe_groups(NOT_BACK, {host: outcome.not_back for host, outcome in outcomes.items() if outcome.not_back}),
+        *describe_groups("GPU test still fails", gpu_failures),
         *describe_groups("Failed outside this run", {host: it.text for host, it in summary.failed_outside.items()}),
         *describe_groups("Failed", _texts(summary, summary.failed)),
         *describe_groups("Waiting", _texts(summary, summary.waiting)),

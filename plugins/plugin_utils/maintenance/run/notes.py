@@ -62,7 +62,7 @@ class PoolNotes:
         if outcome.is_patched and entry.patch_age:
             self._update(host, now, unpatched_since=int(now))
         if outcome.verified_versions:
-            self._update(host, now, versions=outcome.verified_versions, node=entry.node, is_sick=False)
+            self._update(host, now, versions=outcome.proven_versions, node=entry.node, is_sick=False)
         if blocker and blocker.code in NOT_EMPTIED:
             self._update(host, now, drain_ended_at=int(now))
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.updates import describe_changes
+from ...sentences import sentences
 from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
@@ -92,6 +93,7 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
         outcome = outcome._replace(updated=updated, update_warnings=" ".join(updates["warnings"]))
     return outcome._replace(
         not_back=context.losses.describe(),
+        gpu_failures=sentences(*context.gpu_test.failures),
         reloaded=sorted(context.pause.reloaded),
         started_over=sorted(context.pause.started_over),
     )

@@ -41,6 +41,7 @@ from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
 from ..stages.patch import (
     check_updates,
     finish_request,
+    has_no_working_gpu,
     patch_host,
     record_request,
     require_causes_gone,
@@ -245,7 +246,8 @@ def _verify_and_return(
 
     outcome = _outcome_of_return(context, returned, record, next_run)
     if record and finished and returned.failure is None:
-        outcome = _with_patch_result(context, outcome, record, finished)._replace(verified_versions=versions)
+        outcome = _with_patch_result(context, outcome, record, finished)
+        outcome = outcome._replace(verified_versions=versions, lacks_gpu=has_no_working_gpu(context, verified))
     has_rebooted = operation == WORK or start.boot.rebooted_for or start.has_unverified_boot
     lost_pods = [pod for pod in returned.rejected_pods if pod not in rejected_before]
     return _with_lost_pods(outcome, lost_pods, context.options) if has_rebooted and lost_pods else outcome

@@ -26,11 +26,15 @@ def require_canary(context: Context, versions: Versions | None, *, waits: bool) 
         versions = versions_to_boot(context.start, versions)
         stop_if(refuse_abandoned_kernel(context.start, context.options, versions["kernel"]), "NextBootBroken")
         is_retry |= context.options.boot.again and versions["kernel"] == abandoned_kernel(context.start)
+    kernel_only = ""
+    if versions and not context.start.nvidia.driver.loaded:
+        kernel_only = describe_versions(Versions(kernel=versions["kernel"], driver=""))
     request = VersionsRequest(
         versions=describe_versions(versions) if versions else "",
         running=describe_versions(context.start.running_versions),
         is_retry=is_retry,
         waits=waits,
+        kernel_only=kernel_only,
     )
     raise_blocker(context.host.request_versions(request))
 

@@ -40,6 +40,14 @@ class PauseState:
     started_over: set[str] = field(default_factory=set)  # programs
 
 
+@dataclass
+class GpuTest:
+    """What has failed in the last GPU test that the host has passed, as it did before the work."""
+
+    failures: list[str] = field(default_factory=list)
+    has_no_working_gpu: bool = False
+
+
 @dataclass(frozen=True)
 class Context:
     """One host's maintenance. `start` is its first probe."""
@@ -50,6 +58,7 @@ class Context:
     work: Work
     losses: Losses
     pause: PauseState = field(default_factory=PauseState)
+    gpu_test: GpuTest = field(default_factory=GpuTest)
     installed: list[Updates] = field(default_factory=list)  # by this run
 
     def with_work(self, work: Work) -> Context:

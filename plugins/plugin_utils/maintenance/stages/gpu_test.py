@@ -57,6 +57,9 @@ def run_gpu_test(context: Context) -> None:
     if is_reboot and not follows_patch:
         fix = advise(context.options, {"verify_gpus": "false"}, "return the host without this test").fix
     stop_if(Reason(problem, fix), GPU_TEST_FAILED)
+    statuses = {device["status"] for device in result.get("devices", ())}
+    context.gpu_test.failures = list(failed_tests(result).values()) if statuses or context.start.nvidia.gpus else []
+    context.gpu_test.has_no_working_gpu = "failed" in statuses and "passed" not in statuses
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         host.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
 

@@ -21,7 +21,7 @@ from ....module_utils.system.maintenance.patch_record import (
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ...sentences import sentences
-from ..decide.canary_state import verified_versions
+from ..decide.canary_state import NO_WORKING_GPU, verified_versions
 from ..decide.patch_result import (
     ONLY_DRIVER,
     finished_record,
@@ -228,6 +228,12 @@ def require_causes_gone(context: Context, record: PatchRecord) -> None:
     stop_if(Reason(sentences(*left.values()), fix), "RebootIneffective", prefix=STILL_DUE)
 
 
+def has_no_working_gpu(context: Context, facts: Facts) -> bool:
+    """Return whether a verified host has a driver, before or after its patch, and no GPU that shows it to work."""
+    has_driver = context.start.nvidia.driver.loaded or facts.nvidia.driver.loaded
+    return bool(has_driver) and (context.gpu_test.has_no_working_gpu or not facts.nvidia.lists_gpu)
+
+
 def finish_request(context: Context, record: PatchRecord, facts: Facts) -> tuple[PatchRecord, str]:
     """Record that the host has had its request. After a patch, `facts` are those of its verification. Raises Stop.
 
@@ -237,7 +243,8 @@ def finish_request(context: Context, record: PatchRecord, facts: Facts) -> tuple
     if record.attempt.has_installed:
         versions = verified_versions(facts, record)
         canary = record.canary._replace(is_ignored=record.canary.is_ignored and not versions)
-        record = record._replace(last=record.last._replace(known=list(symptoms(facts))), canary=canary)
+        known = [*symptoms(facts), *([NO_WORKING_GPU] if has_no_working_gpu(context, facts) else [])]
+        record = record._replace(last=record.last._replace(known=known), canary=canary)
     finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))
     context.host.save_patch(finished)
     return finished, versions

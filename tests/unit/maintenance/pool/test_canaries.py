@@ -260,3 +260,48 @@ def test_a_kept_drain_outlasts_a_failure_of_the_second_reading(tmp_path):
     assert pool.out_of_service == ["a0"]
     assert pool.patch().stats["rebooted"] == ["a0"]
     assert pool.out_of_service == []
+
+
+def without_working_gpu(pool, name, sign):
+    """Return a hook by which the host passes every GPU test, because it has no GPU or CUDA failed before."""
+    device = {"id": "GPU 0", "pci": "0000:18:00.0", "status": "failed", "cuda_error": 46, "message": "CUDA failed."}
+    tests = {
+        "cuda": {"state": "failed", "summary": "CUDA failed.", "devices": [device]},
+        "no gpu": {"state": "untested", "summary": "No GPU."},
+    }
+    if sign == "no gpu":
+        pool[name].facts["gpus"] = []
+    play = pool.settings["hook"]
+
+    def hook(operation, perform):
+        result = play(operation, perform)
+        if (operation.machine.name, operation.name) != (name, "gpu_verify"):
+            return result
+        operation.machine.unchecked.discard("gpus")
+        return tests[sign]
+
+    return hook
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sign", ["cuda", "no gpu"])
+def test_a_host_without_a_working_gpu_is_no_canary(tmp_path, sign):
+    pool = KernelPool(tmp_path, max_unavailable=3, forks=4)
+    pool.settings["hook"] = without_working_gpu(pool, "a0", sign)
+    pool.broken = NEW
+
+    assert pool.patch().end["errors"]
+
+    assert pool.running(NEW) == ["a0", "a1"]
+
+
+@pytest.mark.slow
+def test_hosts_that_load_no_driver_need_only_a_canary_for_their_kernel(tmp_path):
+    pool = KernelPool(tmp_path, 3, max_unavailable=2, forks=3, verify_tasks="verify.yml")
+    for machine in pool.machines.values():
+        machine.facts.update(gpus=[], driver={"loaded": None, "library": machine.installed})
+
+    run = pool.patch()
+
+    assert pool.running(NEW) == ["a0", "a1", "a2"]
+    assert run.time_of("a2", "reboot") < run.time_of("a1", "verify.yml")

@@ -1,0 +1,60 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A host without a working GPU passes its patch, but shows nothing about the driver."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.unit.lived_in.pool import Pool
+from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates
+from tests.unit.lived_in.workloads import line
+from tests.unit.lived_in.workstation import Workstation
+
+pytestmark = pytest.mark.slow
+NEW = DRIVER_UPDATES[580]
+
+
+@pytest.fixture
+def hosts():
+    hosts = {name: Workstation() for name in "abc"}
+    for host in hosts.values():
+        publish_updates(host)
+    return hosts
+
+
+@pytest.fixture
+def patch(hosts, monkeypatch, tmp_path):
+    pool = Pool("desks", hosts, monkeypatch, tmp_path)
+    pool.clock.now = hosts["a"].unix
+    return partial(pool.run, "patch", max_unavailable=3)
+
+
+def fail_cuda(host, error):
+    for card in host.machine.cards:
+        card.cuda = error
+
+
+@pytest.mark.parametrize("works", [True, False])
+def test_only_a_canary_with_a_working_gpu_is_soaked(hosts, patch, works):
+    fail_cuda(hosts["a"], "" if works else "46")
+    timer = partial(patch, unattended=True, soak=86400)
+    timer(limit=["a"])
+
+    timer()
+
+    assert [name for name, host in hosts.items() if host.machine.loaded == NEW] == (["a"] if works else ["a", "b"])
+
+
+def test_a_good_driver_reaches_all_and_the_summary_names_the_gpu(hosts, patch):
+    fail_cuda(hosts["a"], "46")
+
+    run = patch()
+
+    assert not run.has_failed
+    assert [host.machine.loaded for host in hosts.values()] == [NEW] * 3
+    assert line(run, "GPU test still fails").startswith("GPU test still fails (1): a: ")
+    assert "46" in line(run, "GPU test still fails")

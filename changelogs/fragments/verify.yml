@@ -14,3 +14,6 @@ bugfixes:
   - >-
     patch playbook - a host without a working GPU passed as the canary, so a bad driver reached the next wave. The next
     host is now the canary, and the summary names the GPUs that still fail their test.
+  - >-
+    Maintenance playbooks - if a Job outlasted the window, the only Kubernetes node of a pool stayed cordoned until its
+    next window. The first run after the window now uncordons it.

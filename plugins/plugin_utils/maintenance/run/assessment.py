@@ -174,6 +174,7 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
     member = to_member(identity, facts, options, decision)
     records = facts.maintenance.records
     is_drained = (records.is_kept_out or records.is_quarantined) and not decision.availability.is_out_of_reach
+    may_uncordon = bool(facts.node) and decision.work.unfinished_work.needs_release
     return Entry(
         member,
         options.subset(*ENTRY_OPTIONS),
@@ -182,6 +183,7 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         next_run=first_run or next_run_after(options.playbook, facts),
         has_other_drain=bool(facts.maintenance.waiting) and not decision.work.unfinished_work.owns_drain,
         is_idle=is_drained and not member.has_jobs,
+        is_cordoned_for_window=may_uncordon and _stays_drained_for_window(options, decision),
         is_local=options.is_local,
         fails_if_skipped=_why_skip_fails(facts, options),
         files=options.task_files,
@@ -201,7 +203,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
     availability = decision.availability
     slurm_node = availability.schedulers.slurm_node or SlurmNode()
     unfinished_work = work.unfinished_work
-    if decision.code == WINDOW_CLOSED and availability.state.waiting and options.drain.keep_draining:
+    if _stays_drained_for_window(options, decision):
         unfinished_work = unfinished_work._replace(needs_release=False)  # it stays drained until the window opens
     has_request = work.reboot.request.is_given
     member = Member(
@@ -229,6 +231,11 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         is_disruptive=work.needs_drain,
     )
     return _with_dates(member, facts, options) if options.drain.keep_draining else member
+
+
+def _stays_drained_for_window(options: Options, decision: Decision) -> bool:
+    has_kept_drain = bool(decision.availability.state.waiting)
+    return decision.code == WINDOW_CLOSED and has_kept_drain and options.drain.keep_draining
 
 
 def _with_dates(member: Member, facts: Facts, options: Options) -> Member:

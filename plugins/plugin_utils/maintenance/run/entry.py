@@ -65,6 +65,7 @@ class Entry(NamedTuple):
     has_other_drain: bool = False  # it is kept drained for another playbook or request
     is_idle: bool = False  # bcd keeps it drained, although it has no job
     is_in_window: bool = False  # of the run that has drained it
+    is_cordoned_for_window: bool = False  # only its closed window prolongs its Node's kept drain
     is_local: bool = False
     fails_if_skipped: str = ""  # why
     files: Sequence[str] = ()  # the site's task files

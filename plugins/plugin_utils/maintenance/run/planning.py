@@ -163,9 +163,12 @@ def _members(
             blocker = blocker.with_effect(Effect.WAIT)
         return [_left_to_other_run(entry.member, blocker) for entry in entries]
     has_patch = any(entry.request.has_patch for entry in entries)
+    nodes = [entry for entry in entries if entry.node or not entry.member.is_probed]
     members = []
     for entry in entries:
         member = history.applied_to(entry, is_dry=is_dry)
+        if entry.is_cordoned_for_window and len(nodes) == 1:  # its pods have nowhere else to run
+            member = member._replace(unfinished_work=member.unfinished_work._replace(needs_release=True))
         if DrainOptions(entry.options).keep_draining:
             member = member._replace(drain_ended_at=notes.of(member.host).drain_ended_at)
         claimed_at = notes.of(member.host).claimed_at

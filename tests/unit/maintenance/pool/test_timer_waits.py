@@ -192,3 +192,26 @@ def test_a_failed_host_is_not_tested_every_hour(pool, occasion):
         pool.wait(1)
     retry = pool.follow(run) if occasion == "command" else pool.tick()
     assert "a0" in retry.stats["rebooted"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("scheduler", "size", "drained"), [("kubernetes", 1, []), ("kubernetes", 2, ["a0"]), ("slurm", 1, ["a0"])]
+)
+def test_only_a_pool_of_one_kubernetes_node_ends_its_drain_with_the_window(tmp_path, scheduler, size, drained):
+    pool = Timer(tmp_path, size, scheduler, window="Sun 02:00-05:00 UTC")
+    pool.clock.now = datetime.fromisoformat("2027-01-03T02:00Z").timestamp()
+    pool.book(*pool.machines)
+    for _run in range(2):
+        pool.patch()
+        assert pool.out_of_service == ["a0"]
+        pool.wait(2 * HOUR)
+
+    run = pool.patch()
+    assert not run.end["errors"]
+    assert run.stats["reasons"]["a0"] == "WindowClosed"
+    assert pool.out_of_service == drained
+
+    pool.free(*pool.machines)
+    pool.wait(7 - 3 * HOUR)
+    assert pool.patch().stats["rebooted"] == list(pool.machines)

@@ -3,7 +3,7 @@ breaking_changes:
   - >-
     enroll playbook - a new host gets no helper unless it has an authorized key, a member or a pin. Nobody could use
     that helper, and ``doctor`` failed the host for it. A helper that is there is still upgraded. To install it
-    regardless, set ``bcd_enroll_helper`` to true.
+    regardless, or to get the ``bcd`` command without the agent, set ``bcd_enroll_helper`` to true.
   - >-
     rollout playbook - a run fails with "The host has an unfinished change" if ``bcd_converge_only`` or ``--skip-tags``
     leaves out a unit of a failed or interrupted rollout. It used to return the host to service without that unit's

@@ -125,6 +125,11 @@ class Outcome(NamedTuple):
         return [str(note) for note in self.notes if note in self.warnings or (has_news and isinstance(note, Advice))]
 
     @property
+    def is_busy(self) -> bool:
+        """Whether the unit waits for a workload, so that its host is in service and no image."""
+        return any(wait.reason == "Busy" for wait in self.pending)
+
+    @property
     def differs(self) -> bool:
         """Whether any step was not done, because of check mode, a failure or the disruption limit."""
         return any(not line.done for line in self.steps)

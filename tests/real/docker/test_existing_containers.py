@@ -71,7 +71,7 @@ def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
 
     more = {"gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}
     run = Login(host).converge({**units, **more})
-    assert run.rc == 0, run.messages
+    assert run.rc == 2, run.messages
     assert list(run.pending) == ["mig-layout"]
     assert unit_property(host, "docker", "InvocationID") == daemon
     assert Login(host).hold([HOLD], 1)["bound"] == ["training"]

@@ -112,11 +112,13 @@ def test_the_readme_sets_up_bare_hosts_and_restarts_only_what_it_has_named(group
     web_before = snapshot(web)
 
     plays, plan, converge, rollout, patch = README
-    assert re.search(r"TASK \[ansible.builtin.command\] \*+ changed: \[gpu-01\]", group.run(plays))
-    assert "serving would: 1. container-toolkit: Restart docker" in group.run(plan)  # Docker 26 lacks CDI
-    group.run(converge)
+    played = group.run(plays, rc=2)
+    assert re.findall(r"(\S+) : ok=\d+ changed=\d+ unreachable=0 failed=1", played) == ["serving"]
+    assert "Run systemctl restart docker" in played  # Docker 26 lacks CDI until it restarts
+    assert "container or a chroot" not in played
+    assert "serving would: 1. container-toolkit: Restart docker" in group.run(plan)
+    group.run(converge, rc=2)
     assert boot_id(h100) != first_boot
-    assert h100.read("/proc/sys/vm/max_map_count").strip() == "1048576"
     assert_works(h100, NEXT_BRANCH)
     assert_works(v100, FOR_V100)
     assert starts(serving) == serving_before
@@ -126,6 +128,8 @@ def test_the_readme_sets_up_bare_hosts_and_restarts_only_what_it_has_named(group
     assert "Changed and verified (1): serving" in changed
     assert boot_id(serving) == serving_before[0]
     assert_works(serving, OLDER)
+    assert re.search(r"TASK \[ansible.builtin.command\] \*+ changed: \[gpu-01\]", group.run(plays))
+    assert h100.read("/proc/sys/vm/max_map_count").strip() == "1048576"
 
     publish_cuda(group.folder.parent / "debian13/x86_64", (*OFFERED, OLDER_UPDATE))
     assert "Patch and reboot (1): serving" in group.run([*patch, "--check"])

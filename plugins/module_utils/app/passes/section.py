@@ -99,7 +99,7 @@ def _publish(
         for_secrets=options.fail_on_secrets and not predicted,
         unmet=unmet,
     )
-    if "msg" in result and not finished.error:
+    if "msg" in result and not (finished.error or any(outcome.is_busy for outcome in finished.outcomes)):
         from ...system.builder import with_image_hint
 
         result["msg"] = with_image_hint(result["msg"], host)

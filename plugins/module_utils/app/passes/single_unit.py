@@ -67,10 +67,12 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
     except BcdError as error:
         return failure_result(unit, error, request.settings is None, check_mode)
     result = render_unit(outcome)
-    if outcome.failure or unmet:
+    if unmet:
+        result.setdefault("msg", unmet)
+    if "msg" in result and not outcome.is_busy:
         from ...system.builder import with_image_hint
 
-        result["msg"] = with_image_hint(result.get("msg", unmet), host)
+        result["msg"] = with_image_hint(result["msg"], host)
     if not check_mode:
         warnings += export_if_configured(Pass(UNIT, [result]), host)
     for condition in boot or ():  # after the export, which would keep it as this unit's

@@ -166,7 +166,8 @@ def _fleet(tree_count, with_release=False):
             prefix = ["sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller"))]
             groups.reset_peak("controller")
             before = {group: groups.cpu(group) for group in GROUPS}
-            seconds = run_playbook(scratch, arguments, settings, is_warm_up, prefix)
+            with _own_input(trees, version):
+                seconds = run_playbook(scratch, arguments, settings, is_warm_up, prefix)
             for tree in trees:
                 replay.check(tree)
             cpu = {group: groups.cpu(group) - before[group] for group in GROUPS}
@@ -184,6 +185,21 @@ def _fleet(tree_count, with_release=False):
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))
         yield scratch, run
+
+
+@contextmanager
+def _own_input(trees, version):
+    """Give the release an asked.json of its own, because it refuses one in a newer format."""
+    paths = [Path(tree, "var/lib/bcd-hostconfig/asked.json") for tree in trees if version == RELEASE]
+    for path in paths:
+        path.rename(path.with_suffix(".checkout"))
+        if path.with_suffix(".release").exists():
+            path.with_suffix(".release").rename(path)
+    yield
+    for path in paths:
+        if path.exists():
+            path.rename(path.with_suffix(".release"))
+        path.with_suffix(".checkout").rename(path)
 
 
 @contextmanager

@@ -11,6 +11,7 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 
 from ..module_utils.app.run.summary import FAIL_ON
+from ..module_utils.units.normalize import normalize_unit_name
 from ..plugin_utils.report.document import STATUS, verdict
 from ..plugin_utils.roles.units import named_units, read_section
 from ..plugin_utils.terminal.changes import describe_unlisted
@@ -45,7 +46,8 @@ def _unlisted_units(status: Mapping[str, Any], host: Variables) -> set[str]:
     """Return the host's units that its variables lack. A status needs no variables, so an error in them is no error."""
     try:
         section = read_section(host)
-        listed = named_units(section)
+        # Names are enough, and normalizing the settings would import every unit in each worker.
+        listed = set(map(normalize_unit_name, section.get("units") or named_units(section)))
     except InvalidVariable:
         return set()
     return {unit["unit"] for unit in status.get("units") or () if section and unit["unit"] not in listed}

@@ -27,7 +27,8 @@ breaking_changes:
     fleet inventory - a host fails with "The section lacks this unit" if the FleetConfig has dropped a unit whose
     removal would disturb workloads. Set the unit to ``absent`` or ``unmanaged`` in ``bcd_converge_overrides``.
   - >-
-    fleet inventory - an empty ``profile:`` of a pool is refused, because it removed every unit. Delete the key.
+    fleet inventory, fleet-config schema - a pool's ``profile`` may no longer be ``null`` or empty, because that removed
+    every unit. Delete the key.
   - >-
     NodeSpecs without ``complete`` - an older generation is refused as ``StaleGeneration``, and a run without a spec
     keeps the spec's units. Raise the generation, or set ``bcd_converge_take_over`` for one run.

@@ -25,6 +25,7 @@ from ...nvidia.driver import loaded_driver
 from ...nvidia.package_names import TOOLKIT
 from ...nvidia.pci import has_taken_all
 from ...nvidia.repositories import toolkit_repository
+from ...nvidia.skip import is_skipped
 from ...nvidia.smi.client import MODES, listing, parse_list, query_shared
 from ...nvidia.smi.errors import SmiFailed
 from ...system.container_runtime import installed as installed_runtimes
@@ -57,7 +58,6 @@ from .gpus_hook import NO_CGROUPS, describe_rejected_mode, needs_no_cgroups
 from .locks import PACKAGES, probe_locks
 from .plan import INSTALL_FOLLOW_UP, PROGRAM, SOURCE, State, is_fully_installed
 from .settings import Settings
-from .skip import is_skipped
 from .spec_path import find_spec_path, probe_watch
 from .version import has_version, is_build_of
 

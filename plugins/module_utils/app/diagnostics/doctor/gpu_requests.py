@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from ....engine.host import Host
 from ....nvidia.cdi.probe import vendor_specs
 from ....nvidia.cdi.spec import device_names
+from ....nvidia.skip import lacks_gpu
 from ....system import docker
 from ....system.systemd.probe import is_active
 from ....tenants.device_rules import cut_off_containers
@@ -19,7 +20,6 @@ from ....units.container_toolkit.cdi_spec import STAMP
 from ....units.container_toolkit.config import CONFIG, is_cdi_only
 from ....units.container_toolkit.embedded import missing_runtime_warnings
 from ....units.container_toolkit.gpus_hook import cgroup_warnings, hook_failures, is_in_user_namespace
-from ....units.container_toolkit.skip import lacks_gpu
 from .state import OK, WARNING, CheckResult, GpuRequests, Snapshot
 
 REOPEN = "Converge container-toolkit with cdiOnly: false"

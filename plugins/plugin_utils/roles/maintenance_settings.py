@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one declaration of the maintenance playbooks' options, from which all their variables follow.
+"""The one declaration of the maintenance playbooks' options and defaults, from which all their variables follow.
 
 An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. patch has every
 option of reboot, and bcd_patch_<option> overrides both. The declaration is here because every role checks the names.
@@ -104,8 +104,8 @@ class DrainOptions(Group):
 
     kubernetes = Setting("kubernetes", default="drain")
     cordon = Setting("flag", "reboot", default=True)  # this and `drain` are folded into `kubernetes`
-    drain = Setting("flag", "reboot", default=False)
-    wait_for_jobs = Setting("flag", default=False)
+    drain = Setting("flag", "reboot", default=True)
+    wait_for_jobs = Setting("flag", default=True)
     evict_at_once = Setting("flag", default=False)
     job_timeout = Setting("time", default=3600)
     drain_timeout = Setting("time", default=300)
@@ -114,7 +114,7 @@ class DrainOptions(Group):
     keep_draining = Setting("flag", default=False)
     max_drain_days = Setting("days", "rollout", "reboot", default=0)  # 0 for no limit
     include_drained = Setting("flag", "rollout", default=False)
-    skip_drained = Setting("flag", "reboot", default=False)
+    skip_drained = Setting("flag", "reboot", default=True)
     drain_tasks = Setting("tasks", default="")
 
     @property
@@ -127,14 +127,14 @@ class DrainOptions(Group):
 
     @property
     def takes_cordoned(self) -> bool:
-        """Whether the run may take a Node that someone else has cordoned. The default of skip_drained is no consent."""
-        return self.include_drained or self.given.get("skip_drained") is False
+        """Whether the run may take a Node that someone else has cordoned."""
+        return self.include_drained or not self.skip_drained
 
 
 class WorkloadOptions(Group):
     """What happens to the users of the GPUs that no scheduler moves."""
 
-    restart_workloads = Setting("flag", default=False)
+    restart_workloads = Setting("flag", default=True)
     servers: Setting[Names] = Setting("patterns", default=())
     jobs: Setting[Names] = Setting("patterns", default=())
     pause_services: Setting[Names] = Setting("names", default=())

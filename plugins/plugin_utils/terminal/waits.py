@@ -143,8 +143,7 @@ def _reboot_remedy(unit: UnitResult, caller: Caller) -> Remedy | None:
         return Remedy("Ansible cannot reboot its own machine. Reboot it yourself, then run again with")
     if caller.way_back and caller.is_role:
         return _rollout_remedy(unit)
-    # A plain reboot would end a training run, and leave containers without a restart policy stopped.
-    return Remedy("To reboot, run", "reboot", ("-e", "bcd_reboot_restart_workloads=true"))
+    return Remedy("To reboot, run", "reboot")
 
 
 def _held_back_remedy(unit: UnitResult) -> Remedy:
@@ -169,7 +168,7 @@ def _is_held(unit: UnitResult) -> bool:
 
 def _rollout_remedy(unit: UnitResult) -> Remedy:
     """Return a rollout with the settings without which it would skip the host."""
-    arguments: tuple[str, ...] = ("-e", "bcd_rollout_restart_workloads=true")
+    arguments: tuple[str, ...] = ()
     if _is_held(unit):
         arguments += ("-e", "bcd_rollout_keep_holds=true")
     if unit.get("removal"):

@@ -21,7 +21,7 @@ from ..run.maintenance_status import rollout_status
 from ..run.order import Catalog
 from ..run.writers import omitted_units
 
-ROLL_OUT = f"With the host's section or spec, run {host_command('rollout', 'bcd_rollout_restart_workloads=true')}."
+ROLL_OUT = f"With the host's section or spec, run {host_command('rollout')}."
 NEEDS_ROLLOUT = f"The agent never reboots. {ROLL_OUT}"
 NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "

@@ -173,8 +173,6 @@ class Reboot(NamedTuple):
     units: Mapping[str, str] = {}  # the reasons of those that wait for it
     open_record: PatchRecord | None = None  # of a request that an earlier run began and did not verify
     repeats_patch: bool = False  # that request's, once the host has passed its verification
-    pauses_clients: bool = False
-    awaits_workloads: bool = False  # a plain reboot ends them
     error: str = ""  # why it is unknown whether the host needs one
     reading: Reading = NO_READING
 

@@ -35,7 +35,7 @@ def preview_change(occupancy: Occupancy, decision: Decision, rollback_note: str,
     work = decision.work
     change = work.change
     if work.unfinished_work.needs_rollback:
-        lines = [(MAY_REBOOT, "for a rollback."), *workload_lines(occupancy, pauses=True, reboots=True)]
+        lines = [(MAY_REBOOT, "for a rollback."), *workload_lines(occupancy, reboots=True)]
     else:
         lines = _change_lines(occupancy, work)
     lines.append(("Warning", rollback_note))
@@ -68,7 +68,7 @@ def _change_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     lines = [(label, describe_change(work.change, occupancy.facts)), *reboots]
     if work.needs_drain:
         lines.append(job_line(occupancy))
-        lines += workload_lines(occupancy, pauses=True, reboots=bool(reboots))
+        lines += workload_lines(occupancy, reboots=bool(reboots))
         lines.append(("Warning", _container_warning(occupancy)))
     elif reboots:
         lines += workload_lines(occupancy, pauses=False, reboots=True)

@@ -18,7 +18,7 @@ from ....module_utils.system.maintenance.updates import (
     intended,
     missing,
 )
-from ....module_utils.tenants.model import Kind, Tenant, describe
+from ....module_utils.tenants.model import Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
 from ...sentences import sentences
 from ...terminal.layout import format_table
@@ -29,7 +29,6 @@ from ..decide.rollback_advice import versions_to_boot
 from ..decide.work.patch import expected_left_out
 from ..decide.work.reboot import awaited_units, reboot_causes
 from ..model.facts import Facts
-from ..model.options import Options
 from ..model.schedule import format_moment
 from ..model.work import Reboot, Request, Work, WorkKind
 from .lines import (
@@ -61,7 +60,7 @@ def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:
     else:
         lines = [("", _describe_unfinished_work(facts))]
         if facts.has_unverified_boot:
-            lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=False)
+            lines += workload_lines(occupancy, reboots=False)
     others = set(facts.stored.applied).difference(awaited_units(facts), following_units(facts))
     lines += [following_line(facts), restore_line(others)]
     warnings = reboot.reading.updates["warnings"] if reboot.reading.updates else []
@@ -78,12 +77,9 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
         ("Stays drained", borrowed_drain(occupancy.facts, occupancy.options.drain)),
         (MAY_REBOOT_AGAIN, reboot_conditions(following_units(occupancy.facts))),
     ]
-    waits = reboot.awaits_workloads and not occupancy.options.workloads.ignore_processes
-    if waits:
-        lines.append(job_line(occupancy))
-    lines += workload_lines(occupancy, pauses=reboot.pauses_clients, reboots=True, waits=waits)
-    if not waits:
-        lines.append(("", describe_ended_workloads(occupancy.remaining, occupancy.options)))
+    lines += [job_line(occupancy), *workload_lines(occupancy, reboots=True)]
+    if occupancy.options.workloads.ignore_processes:
+        lines.append(("", _describe_ended_workloads(occupancy.remaining)))
     if is_patch and reboot.reading.updates:
         return [lines[0], *_update_lines(occupancy, reboot.request, reboot.reading.updates), *lines[1:]]
     if is_patch and reboot.request.updates_driver and NVIDIA_DRIVER in occupancy.facts.stored.applied:
@@ -134,15 +130,10 @@ def _patch_notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
     return notes
 
 
-def describe_ended_workloads(tenants: Iterable[Tenant], options: Options) -> str:
+def _describe_ended_workloads(tenants: Iterable[Tenant]) -> str:
     """Name the workloads on a host's GPUs that its reboot does not wait for, or return ""."""
     workloads = with_verdict(tenants, Action.REBOOT, Verdict.NOTE)
-    if not workloads:
-        return ""
-    evict = f"To evict pods first, set {options.variable('drain')}: true."
-    wait = f"To wait for processes, set {options.variable('restart_workloads')}: true."
-    advice = [evict if tenant.pod or tenant.kind is Kind.POD else wait for tenant in workloads]
-    return sentences(f"The reboot ends what still runs then: {describe(workloads)}.", *dict.fromkeys(advice))
+    return f"The reboot ends what still runs then: {describe(workloads)}." if workloads else ""
 
 
 def _describe_unfinished_work(facts: Facts) -> str:

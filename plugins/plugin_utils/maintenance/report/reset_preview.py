@@ -35,7 +35,7 @@ def preview_reset(occupancy: Occupancy, work: Work) -> HostPreview:
         ]
     if may_reboot:  # for which no workload is spared
         occupancy = Occupancy(facts, occupancy.options, plan_pause(facts, occupancy.options))
-    lines += workload_lines(occupancy, pauses=True, reboots=may_reboot)
+    lines += workload_lines(occupancy, reboots=may_reboot)
     if may_reboot or facts.maintenance.has_rebooted:
         lines.append(following_line(facts))
     lines += [pending_line(facts.boot), restore_line(facts.stored.applied)]

@@ -33,8 +33,8 @@ def job_line(occupancy: Occupancy) -> Line:
     return "Wait", sentences(describe(jobs), limit, advise_pause(jobs, occupancy).message)
 
 
-def workload_lines(occupancy: Occupancy, *, pauses: bool, reboots: bool, waits: bool = True) -> list[Line]:
-    """Return what the run pauses, and what a reboot does to the rest. A run that `waits` ends nothing with a GPU."""
+def workload_lines(occupancy: Occupancy, *, reboots: bool, pauses: bool = True) -> list[Line]:
+    """Return what the run pauses, and what a reboot does to the rest."""
     facts = occupancy.facts
     pausing = occupancy.pause.pausing if pauses else []
     names = [f"{client.kind} {client.name}" for client in pausing if client.kind != HOLD]
@@ -46,7 +46,7 @@ def workload_lines(occupancy: Occupancy, *, pauses: bool, reboots: bool, waits: 
         ("Will not come back", sentences(_describe_jobs(jobs_ended_by_pause(facts, pausing)))),
     ]
     if reboots:
-        waits = waits and not occupancy.options.workloads.ignore_processes
+        waits = not occupancy.options.workloads.ignore_processes
         lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.declared_jobs()), MAX_WORKLOADS))))
         servers = [f"virtual machine {guest.name}" for guest in occupancy.guests(servers=True)]
         lines.append(("Restarts with the host", sentences(join_first(servers, MAX_WORKLOADS))))

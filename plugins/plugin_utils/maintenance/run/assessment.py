@@ -209,7 +209,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
     member = Member(
         *identity,
         max_unavailable=parse_limit(options.pool.max_unavailable),
-        canary=options.pool.canary if has_request or WorkKind.CHANGE in work.kinds else 0,
+        canary=0 if WorkKind.RESET in work.kinds else options.pool.canary,
         is_probed=facts.is_probed,
         is_due=decision.is_due,
         blocker=decision.blocker,

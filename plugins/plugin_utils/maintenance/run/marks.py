@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.system.maintenance import rollout_record as phases
+from ...roles.maintenance_settings import BY_OPTION
 from ..decide.decision import Decision
 from ..decide.work.plans import judge_pass
 from ..model.blocker import HOST_BROKEN, Blocker, Effect
@@ -73,8 +74,9 @@ def _lasting_settings(options: Options) -> list[str]:
     """Return NAME=VALUE for the options without which the next run would skip a host, or end its drain or a job."""
     settings = []
     for option in (*CARRIED, "include_drained", "keep_draining"):
-        if value := options.given.get(option):
-            text = ",".join(value) if isinstance(value, tuple) else "true"
+        default = BY_OPTION[option].default
+        if (value := options.given.get(option, default)) != default:
+            text = ",".join(value) if isinstance(value, tuple) else str(value).lower()
             settings.append(f"{options.variable(option)}={text}")
     return settings
 

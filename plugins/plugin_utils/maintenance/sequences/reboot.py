@@ -116,13 +116,10 @@ def _drain_and_reboot(context: Context) -> Outcome:
 
 def _pause_and_record(context: Context) -> tuple[PatchRecord | None, Facts]:
     """Pause the clients and record a requested reboot. Return that record, and facts by which the work may begin."""
-    facts = None
-    if context.work.reboot.pauses_clients:
-        facts = _await_go_ahead(context)
-        pause_clients(context)
+    facts = _await_go_ahead(context)
+    pause_clients(context)
     record = record_request(context)
-    has_changed = context.pause.must_restore or record != context.work.reboot.open_record
-    if facts is None or has_changed:
+    if context.pause.must_restore or record != context.work.reboot.open_record:
         facts = _await_go_ahead(context)
     return record, facts
 
@@ -163,7 +160,7 @@ def _continues_timers_drain(context: Context) -> bool:
 
 def _await_go_ahead(context: Context) -> Facts:
     """Return fresh facts of the drained host, or raise Stop unless its reboot is still due and may begin."""
-    facts = await_idle(context, waits=context.options.drain.evicts or context.work.reboot.awaits_workloads)
+    facts = await_idle(context)
     context.require(Moment.RECHECK, facts)
     abort_if_pool_stopped(context)
     if WorkKind.PATCH in context.work.kinds:
@@ -230,7 +227,7 @@ def _verify_and_return(
         require_recovery(context, "reboot")
     if earlier.has_partial_change:
         return _hand_over_to_rollout(context, record)
-    if operation != WORK and start.has_unverified_boot and context.work.reboot.pauses_clients:
+    if operation != WORK and start.has_unverified_boot:
         context.require(Moment.DISRUPTION)
         pause_clients(context)  # a busy GPU would not be tested
 
@@ -256,7 +253,6 @@ def _verify_and_return(
 def _outcome_of_return(
     context: Context, returned: Returned, record: PatchRecord | None, next_run: NextRun | None
 ) -> Outcome:
-    request = context.work.reboot.request
     if returned.failure is None:
         return Outcome(
             is_unavailable=returned.stays_out,
@@ -267,9 +263,7 @@ def _outcome_of_return(
     failure = returned.failure.after_run(next_run)
     if record and record.attempt.has_installed:
         failure = with_rollback_advice(failure, context.probe())
-    if record or request.is_given:  # an update that breaks the kubelet would break the next host's too
-        return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)
-    return Outcome(failure.with_effect(Effect.FAIL), is_unavailable=True, is_verified=True)
+    return Outcome(failure.with_effect(Effect.STOP_POOL), is_unavailable=True)  # the next kubelet would break too
 
 
 def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, finished: PatchRecord) -> Outcome:
@@ -291,7 +285,8 @@ def _with_lost_pods(outcome: Outcome, pods: list[str], options: Options) -> Outc
         f"The host rebooted, but its kubelet failed {', '.join(pods)} with UnexpectedAdmissionError, because a "
         "device plugin was not ready."
     )
-    fix = f"Delete or recreate those pods, and set {options.variable('drain')}=true."
+    evict = "" if options.drain.evicts else f", and set {options.variable('drain')}=true"
+    fix = f"Delete or recreate those pods{evict}."
     blocker = Blocker("PodsRejected", Effect.STOP_POOL, cause, fix).with_second_cause(outcome.blocker)
     return outcome._replace(blocker=blocker, is_verified=False)
 

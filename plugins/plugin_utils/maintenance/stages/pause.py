@@ -25,9 +25,7 @@ MAX_PAUSES = 3
 RETRY_SECONDS = 30  # for a pause or its end, which need the API server and the container runtime
 
 
-def await_idle(
-    context: Context, moment: Moment = Moment.DRAINED, *, waits: bool = True, only_local_jobs: bool = False
-) -> Facts:
+def await_idle(context: Context, moment: Moment = Moment.DRAINED, *, only_local_jobs: bool = False) -> Facts:
     """Return fresh facts once the rules of this moment pass. Raises Stop after the drain's timeout."""
     blocker_of = partial(context.blocker_at, moment, only_local_jobs=only_local_jobs)
 
@@ -39,7 +37,7 @@ def await_idle(
 
     missed: list[str] = []
     for _attempt in range(MAX_PAUSES):
-        facts = context.poll_facts(awaited, context.options.drain.drain_timeout if waits else 0)
+        facts = context.poll_facts(awaited, context.options.drain.drain_timeout)
         blocker = blocker_of(facts)
         if blocker and blocker.code == JOBS_RUNNING and context.start.stored.kept_drain:
             raise Stop(blocker._replace(fix_if_kept=blocker.text), jobs="declared jobs")

@@ -25,6 +25,7 @@ from ...roles.maintenance_settings import (
     SETTINGS,
     SHARED,
     ChangeOptions,
+    DrainOptions,
     PatchOptions,
     Playbook,
     VerificationOptions,
@@ -46,18 +47,10 @@ from .settings import names_in_use, read_settings
 from .task_files import has_no_tasks
 
 NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
-PATCH_DEFAULTS = {
-    "update_system": True,
-    "restart_workloads": True,
-    "kubernetes": "drain",
-    "wait_for_jobs": True,
-    "skip_drained": True,
-}
 UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,
     "skip_unreachable": True,
-    "skip_drained": True,
     "overdue_days": 45,
 }
 
@@ -72,7 +65,7 @@ def read_options(variables: Variables, playbook: Playbook = "rollout") -> Option
 
 def read_patch_options(variables: Variables, now: float) -> Options:
     """Return the options of the playbook patch, which are those of reboot with other defaults."""
-    given = {**PATCH_DEFAULTS, **read_settings(variables, PATCH)}
+    given = {"update_system": True, **read_settings(variables, PATCH)}
     given.setdefault("update_driver", given["update_system"])
     patch = PatchOptions(given)
     if given.get("unattended") and not patch.every:
@@ -94,8 +87,6 @@ def read_patch_options(variables: Variables, now: float) -> Options:
 def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any], *, is_patch: bool = False) -> Options:
     if given.get("unattended"):
         given = _with_unattended_defaults(given, playbook)
-    if given.get("keep_draining"):
-        given.setdefault("wait_for_jobs", True)
     if playbook == REBOOT:
         _settle_reboot_drain(given)
     gpu_test = {}
@@ -128,11 +119,9 @@ def _gives_up(patch: PatchOptions) -> bool:
 
 
 def _settle_reboot_drain(given: dict[str, Any]) -> None:
-    """Fold cordon and drain into kubernetes, which they override. A run that spares workloads drains by default."""
-    spares = bool(given.get("if_needed") or given.get("request") or given.get("restart_workloads"))
-    mode = given.get("kubernetes", "drain" if spares else "cordon")
+    """Fold cordon and drain into kubernetes, which they override."""
+    mode = DrainOptions(given).kubernetes
     cordons = given.pop("cordon", mode != "ignore")
-    given.setdefault("wait_for_jobs", spares and cordons)
     if given.pop("drain", cordons and mode == "drain"):
         given["kubernetes"] = "drain"
     else:

@@ -194,7 +194,6 @@ class Run:
     def _variables(self, section: Result | None) -> Result:
         variables = {
             "bcd_playbook": self.typed_playbook,
-            "bcd_reboot_drain": True,
             "ansible_play_hosts_all": self.hosts,
             "groups": {"all": list(self.fleet.machines)},
             "hostvars": {it.name: {"bcd_pool": it.pool} for it in self.fleet.machines.values()},

@@ -135,7 +135,7 @@ def reboot(snapshot: Snapshot) -> Iterator[CheckResult]:
     age = snapshot.records.reboot_age
     reasons = " ".join(waits[unit] for unit in sorted(waits))
     if age is not None and age > OLD_REBOOT:
-        fix = "Run the reboot playbook on this host with the extra variable bcd_reboot_restart_workloads=true."
+        fix = "Run the reboot playbook on this host."
         yield CheckResult(WARNING, f"A reboot has been pending for {age // DAY} days. {fix} {reasons}")
     else:
         yield CheckResult(OK, f"A reboot is pending. {reasons}")

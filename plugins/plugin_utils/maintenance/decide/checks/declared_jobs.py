@@ -26,9 +26,7 @@ def job_would_survive_drain(situation: Situation) -> Reason | None:
     """The work needs a reboot, and the drain neither ends a declared job nor waits for it."""
     if _is_decided_after_drain(situation):
         return None
-    awaited = set()
-    if WorkKind.REBOOT not in situation.work.kinds or situation.work.reboot.awaits_workloads:
-        awaited = {tenant.pid for tenant in local_jobs(situation.tenants)}
+    awaited = {tenant.pid for tenant in local_jobs(situation.tenants)}
     return _describe([name for name, pids in situation.declared_jobs().items() if pids.isdisjoint(awaited)], situation)
 
 

@@ -50,16 +50,10 @@ def workload_remains_after_drain(situation: Situation) -> Reason | None:
 
 
 def _workloads(situation: Situation) -> Sequence[Tenant]:
-    """Return the workloads that the reboot waits for. A unit's reboot spares only the users of kept holds."""
+    """Return the workloads that the reboot waits for."""
     if situation.options.workloads.ignore_processes:
         return ()
-    workloads = with_verdict(
-        situation.remaining, Action.ROLLOUT, Verdict.DRAIN, waivers=situation.waivers | Waivers.LISTING
-    )
-    if situation.work.reboot.awaits_workloads:
-        return workloads
-    held = [] if situation.options.workloads.with_holds else situation.kept_devices
-    return [tenant for tenant in workloads if tenant.has_any(held)]
+    return with_verdict(situation.remaining, Action.ROLLOUT, Verdict.DRAIN, waivers=situation.waivers | Waivers.LISTING)
 
 
 def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:

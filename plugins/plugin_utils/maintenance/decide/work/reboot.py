@@ -15,7 +15,6 @@ from ...model.options import Options
 from ...model.schedule import format_moment
 from ...model.work import NO_READING, Reading, Reboot, Request, UnfinishedWork, Work, WorkKind
 from ..availability import Availability, read_availability
-from ..occupancy import Occupancy
 from ..rollback_advice import abandoned_kernel
 from .patch import patch_reason
 from .pause import plan_pause
@@ -27,8 +26,7 @@ HEALTH_CAUSE = "health"
 def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
     """Return the reboot playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
     availability = read_availability(facts, options.drain, WorkKind.REBOOT)
-    pause = plan_pause(facts, options)
-    reboot = _read_reboot(Occupancy(facts, options, pause), reading, repeats_reboot=repeats_reboot)
+    reboot = _read_reboot(facts, options, reading, repeats_reboot=repeats_reboot)
     request = reboot.request
     cannot_verify = facts.boot.rebooted_for and availability.is_unknown  # which the run has to report
     is_due = bool(reboot.units or reboot.request_reason or cannot_verify)
@@ -46,7 +44,7 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
     if takes_needed_reboots and not (is_due or unfinished_work.needs_release or unfinished_work.needs_verification):
         reboot = reboot._replace(error=facts.error("reboot_causes"))
         is_due = bool(reboot.error)
-    return Work(_kinds(reboot), is_due, unfinished_work, pause, drain_settings, reboot=reboot)
+    return Work(_kinds(reboot), is_due, unfinished_work, plan_pause(facts, options), drain_settings, reboot=reboot)
 
 
 def _drain_settings(request: Request, options: Options) -> list[str]:
@@ -80,25 +78,15 @@ def _may_end_drain(state: Maintenance, reboot: Reboot, settings: list[str]) -> b
     return state.owns_drain(REBOOT, settings) and drain.request in ("", request.name)
 
 
-def _read_reboot(occupancy: Occupancy, reading: Reading, *, repeats_reboot: bool) -> Reboot:
-    facts = occupancy.facts
-    request = request_for(facts, occupancy.options)
-    reason = _request_reason(facts, request, reading, force=occupancy.options.boot.again)
+def _read_reboot(facts: Facts, options: Options, reading: Reading, *, repeats_reboot: bool) -> Reboot:
+    request = request_for(facts, options)
+    reason = _request_reason(facts, request, reading, force=options.boot.again)
     record = _open_record(facts)
-    repeats_patch = not reason and occupancy.options.pool.unattended and _may_have_lost_patch(facts, request)
+    repeats_patch = not reason and options.pool.unattended and _may_have_lost_patch(facts, request)
     if repeats_patch:
         reason = "Its patch was not verified. If the host works now, it is patched again, in case a repair undid that."
-    return Reboot(
-        request,
-        reason,
-        units=facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons,
-        open_record=record,
-        reading=reading,
-        repeats_patch=repeats_patch,
-        # A unit's reboot alone ends the clients anyway, and may leave pods that need their device plugin.
-        pauses_clients=bool(record or reason or occupancy.pause.has_workloads or occupancy.kept_devices),
-        awaits_workloads=bool(reason or request.is_given or occupancy.pause.covers_workloads),
-    )
+    units = facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons
+    return Reboot(request, reason, units=units, open_record=record, reading=reading, repeats_patch=repeats_patch)
 
 
 def _may_have_lost_patch(facts: Facts, request: Request) -> bool:

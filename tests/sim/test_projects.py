@@ -71,7 +71,7 @@ def converge_and_follow_the_commands(project, inventory):
     status = printed_command(project.run(reboot))
 
     assert "-u ubuntu" in reboot
-    assert reboot.endswith("--limit node-01 -e bcd_reboot_restart_workloads=true")
+    assert reboot.endswith("--limit node-01")
     assert project.host.read(BOOT_ID) != boot
     assert "converged" in project.run(status)
 

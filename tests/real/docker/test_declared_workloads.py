@@ -8,9 +8,7 @@ from __future__ import annotations
 import re
 
 import pytest
-import yaml
 
-from tests.manual import FILES
 from tests.real.busybox import IMAGE
 from tests.real.container import wait_until
 from tests.real.docker.test_compose_projects import PROXIES
@@ -55,7 +53,6 @@ def fetch(host, name, port=80, option=""):
 
 
 def roll_out(host, version, *options, **variables):
-    assert yaml.safe_load(FILES["gpus.yml"])["all"]["vars"]["bcd_maintenance_restart_workloads"]
     change = {"bcd_converge_units": units(version=version), "bcd_maintenance_drain_timeout": 20}
     return maintain(host, "rollout", *options, **change, **variables).messages
 

@@ -33,7 +33,7 @@ BLOCKED = {
     "link": "--volume=/sets:/data",
     "volume": "--volume=sets:/data",
 }
-SETTINGS = {"request": "disks", "restart_workloads": True, "stable_time": 1, "ready_timeout": 2}
+SETTINGS = {"request": "disks", "stable_time": 1, "ready_timeout": 2}
 BY_HAND = "A reboot would lose mount /models, which fstab does not mount, for container llm."
 
 

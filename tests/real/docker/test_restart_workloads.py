@@ -27,7 +27,6 @@ pytestmark = pytest.mark.matrix
 OLD, NEW, NEWEST = "580.95.05", "580.105.08", "590.44.01"
 GPU = "nvidia.com/gpu=all"
 INVENTORY = {
-    "bcd_maintenance_restart_workloads": True,
     "bcd_maintenance_verify_gpus": False,
     "bcd_maintenance_stable_time": 5,
 }

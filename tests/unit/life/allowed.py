@@ -34,14 +34,6 @@ def works(change, fault):
     return ""
 
 
-def spares(change, _program):
-    output = change.output
-    has_request = output.variables.keys() & {"bcd_reboot_request", "bcd_reboot_if_needed"}
-    if output.playbook == "reboot" and not has_request and not change.host.has_scheduler:
-        return "Without a request, reboot ends containers, as its manual and its preview say."
-    return ""
-
-
 def waits(change, _finding):
     is_drained = re.search(rf"{change.name}: (Draining|Rolling back|Rebooting)", change.output.text)
     is_sick = re.search(rf"{change.name}: The host is out of service, and needs a (reboot|GPU)", change.output.summary)

@@ -42,7 +42,7 @@ VARIABLES = {
     "wide": for_maintenance(max_unavailable=2),
     "strict": {**for_maintenance(fail_on_skipped=True), "bcd_verify_expected_gpus": 2, "bcd_rollout_soak": 30},
     "pauses": for_maintenance(pause_containers="notebook,llm-serve-1,transcoder"),
-    "restarts": {SWITCH: True},
+    "spares-servers": {SWITCH: False},
     "keeps-draining": for_maintenance(keep_draining=True),
     "updates-driver": {"bcd_reboot_update_driver": True},
 }

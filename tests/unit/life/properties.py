@@ -20,6 +20,8 @@ from __future__ import annotations
 import re
 from typing import Any, NamedTuple
 
+from tests.unit.lived_in.maintenance import ended_work
+
 from .inventory import PLAYBOOKS, SWITCH, WINDOW, WINDOWS
 from .observe import Snapshot
 from .terminal import Output
@@ -65,15 +67,15 @@ def works(change):
 
 
 def has_switch(output):
-    return output.variables.get(f"bcd_{output.playbook}_restart_workloads", output.variables.get(SWITCH))
+    return output.variables.get(f"bcd_{output.playbook}_restart_workloads", output.variables.get(SWITCH, True))
 
 
 def spares(change):
     output = change.output
-    if has_switch(output) and output.playbook in PLAYBOOKS and not change.host.has_scheduler:
-        return []  # its workloads are containers, and `works` checks that they run again
+    may_restart = has_switch(output) and output.playbook in (*PLAYBOOKS, "patch")
+    ended = ended_work(change.host) if may_restart else change.host.interrupted
     asked = output.variables.get(f"bcd_{output.playbook}_pause_containers", "").split(",")
-    return [program for program in change.host.interrupted if change.host.owner_of(program) not in asked]
+    return [program for program in ended if change.host.owner_of(program) not in asked]
 
 
 def returns(change):

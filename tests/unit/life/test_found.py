@@ -119,16 +119,14 @@ WALKS = {
     "a restore begins a layout that came after the failed run's baseline": (
         "gres: set mig-3g; converge; set mig-off; rollout; xid 95; xid 79; reset; set mig-3g; converge only-mig"
     ),
-    "a GPU that outlasts its reboot is only verified again": "docker restarts: xid 79; reboot if-needed xid79@reboot",
+    "a GPU that outlasts its reboot is only verified again": "docker: xid 79; reboot if-needed xid79@reboot",
     "a reset leaves slurmd stopped after the edit that it asked for": (
         "gres cordons unmonitored: set mig-2g; converge; patch; xid 95; agent"
     ),
     "nvidia-smi's error breaks the preview's line": (
         "kubernetes a100 rolls-back: bad-driver; set 595; rollout cut@41; set mig-3g; converge only-mig; rollout"
     ),
-    "a run that was killed before its reboot leaves a record that none clears": (
-        "docker pair restarts: patch kill@33; rollout"
-    ),
+    "a run that was killed before its reboot leaves a record that none clears": ("docker pair: patch kill@33; rollout"),
     "no run finishes a patch under a half made MIG layout": (
         "gres a100 locked: set mig-2g; patch crash@18; converge crash@8; power-cut; reboot if-needed"
     ),
@@ -141,10 +139,10 @@ WALKS = {
         "operator unmonitored keeps-draining: load long; patch kill@drained; set mig-2g; converge only-mig; reboot"
     ),
     "a tenant leaves with its hold while a reset is unfinished": (
-        "docker restarts: hold; converge; xid 95; reset kill@12; release; converge; set 350w; rollout"
+        "docker: hold; converge; xid 95; reset kill@12; release; converge; set 350w; rollout"
     ),
     "a canary's Xid stops a request of reboot": (
-        "slurm pair signed unmonitored restarts keeps-draining updates-driver: set swap-1; converge crash@1; drain 2; "
+        "slurm pair signed unmonitored keeps-draining updates-driver: set swap-1; converge crash@1; drain 2; "
         "agent; resume; agent; omit sysctl; rollout retry; patch kill@20; set 300w; converge cut@15; set no-ecc; "
         "converge only-settings; load idle; drain 2; agent; resume; agent; xid 79; agent"
     ),

@@ -14,6 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.stab
 from .host import NAME
 
 PATIENCE = ReadinessTimeouts(stable_time=60, ready_timeout=300, playbook="rollout")
+SERVERS = ("notebook", "llm-serve-1", "transcoder")
 DONE = {"rollout": "changed", "reboot": "proved", "reset": "reset"}
 
 
@@ -36,6 +37,11 @@ def snapshot(host):
     return dict(host.pids), host.apt.versions(), host.machine.dump(), host.site_state(), host.faults()
 
 
+def ended_work(host):
+    """Return the interrupted programs that are no servers. `assert_works` checks that those run again."""
+    return [program for program in host.interrupted if host.owner_of(program) not in SERVERS]
+
+
 def attempt(host, job, *settings):
     """Return the last run of a job. For each of `settings`, one run must leave the host untouched and name it first."""
     given = {}
@@ -47,10 +53,8 @@ def attempt(host, job, *settings):
         assert list(run.advice[0]) == [f"bcd_{run.playbook}_{setting}"], run.summary
         given.update(run.advice[0])
     run = job(**given)
-    if "restart_workloads" in settings:  # `assert_works` checks that they run again
-        return run
     named = str([value for name, value in run.given.items() if "pause_" in name])
-    assert [program for program in host.interrupted if host.owner_of(program) not in named] == []
+    assert [program for program in ended_work(host) if host.owner_of(program) not in named] == []
     return run
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 import shlex
 
-from tests.unit.lived_in.docker_server import DockerServer
 from tests.unit.maintenance.support.clock import Killed
 
 WAITS = "Kernel 6.8.0-90.91 and its security fixes are kept back"
@@ -33,11 +32,6 @@ def after(operation, effect):
         return result
 
     return hook
-
-
-def settings_for(host):
-    """No scheduler moves Docker's workloads, so the administrator must name them."""
-    return ["restart_workloads"] if isinstance(host, DockerServer) else []
 
 
 def kernel_locks(host):

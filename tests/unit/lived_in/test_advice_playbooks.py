@@ -152,14 +152,14 @@ def test_no_rollout_is_offered_for_a_layout_that_outdates_the_sites_cdi_spec(hos
     generate_spec(host)
 
     assert "rollout" not in printed(admin.converge(SECOND_GPU))
-    assert site.run("rollout", section=SECOND_GPU, restart_workloads=True).stats["left_out"]
+    assert site.run("rollout", section=SECOND_GPU).stats["left_out"]
 
 
 @on("docker")
 @pytest.mark.parametrize("change", [SECOND_GPU, NEW], ids=["layout", "driver"])
 def test_the_toolkit_settings_that_a_skipped_rollout_names_let_it_finish(host, admin, site, change):
     generate_spec(host)
-    advice = site.run("rollout", section=change, restart_workloads=True).summary
+    advice = site.run("rollout", section=change).summary
     settings = {name: value == "true" for name, value in re.findall(r"(cdi\w*): (true|false)", advice)}
     section = {**change, "container-toolkit": settings}
 
@@ -221,7 +221,7 @@ def test_a_rollout_moves_the_gpu_with_the_console_at_its_reboot(passthrough):
     host.put("/sys/class/vtconsole/vtcon1/bind", "1\n")
     boots = host.boots
 
-    assert_done(passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True))
+    assert_done(passthrough.run("rollout", section=SECOND_TO_VFIO))
     assert host.boots == boots + 1
     assert host.driver("0000:28:00.0") == "vfio-pci"
 
@@ -239,7 +239,7 @@ def test_a_rollout_waits_until_the_container_on_the_gpu_for_vfio_is_removed(pass
     host = passthrough.host
     remove_container(host, "notebook")
     host.run_container("embedder", "tei", "cdi", "1", restart="always")
-    settings = {"section": SECOND_TO_VFIO, "restart_workloads": True}
+    settings = {"section": SECOND_TO_VFIO}
 
     run = passthrough.run("rollout", **settings)
 
@@ -255,7 +255,7 @@ def test_the_printed_override_moves_the_gpu_of_a_container_that_takes_any(passth
     remove_container(host, "notebook")
     container = host.run_container("embedder", "tei", "cdi", "1", restart="always")
     container.device = "0"  # at its next start, as with --gpus 1
-    settings = {"section": SECOND_TO_VFIO, "restart_workloads": True}
+    settings = {"section": SECOND_TO_VFIO}
 
     [(name, kind)] = re.findall(r"set (\w+): \[(\w+)\]", passthrough.run("rollout", **settings).last_screen)
 
@@ -270,7 +270,7 @@ def test_a_rollout_waits_for_a_container_whose_request_the_move_to_vfio_would_br
     for name in ("notebook", "llm-serve-1", "transcoder"):
         remove_container(host, name)
     host.run_container("embedder", "tei", "cdi", request_, restart="always")
-    settings = {"section": {**SECOND_TO_VFIO, "vfio": {"gpus": [moves]}}, "restart_workloads": True}
+    settings = {"section": {**SECOND_TO_VFIO, "vfio": {"gpus": [moves]}}}
 
     assert "embedder" in printed(passthrough.admin.converge(settings["section"]))
     run = passthrough.run("rollout", **settings)
@@ -282,7 +282,7 @@ def test_a_rollout_waits_for_a_container_whose_request_the_move_to_vfio_would_br
 
 
 def test_a_container_that_takes_all_gpus_does_not_keep_one_from_vfio(passthrough):
-    run = passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True)
+    run = passthrough.run("rollout", section=SECOND_TO_VFIO)
 
     assert_done(run)
     assert "vfio-pci" in passthrough.host.bound.values()
@@ -297,7 +297,7 @@ def test_a_stopped_container_that_requests_the_gpu_for_vfio_gets_a_warning(passt
     warned = printed(passthrough.admin.converge(SECOND_TO_VFIO))
 
     assert "stopped containers will not start, or will get another GPU: embedder" in warned
-    assert_done(passthrough.run("rollout", section=SECOND_TO_VFIO, restart_workloads=True))
+    assert_done(passthrough.run("rollout", section=SECOND_TO_VFIO))
 
 
 def remove_container(host, name):

@@ -10,7 +10,7 @@ import pytest
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, snapshot
-from tests.unit.lived_in.test_maintenance import on, settings_for
+from tests.unit.lived_in.test_maintenance import on
 from tests.unit.lived_in.test_waiting_changes import run_agent
 
 AUTO = {"nvidia-driver": {"branch": "auto", "hold": True}}
@@ -42,7 +42,7 @@ def test_a_named_branch_is_rolled_out_and_a_rollback_returns_to_auto(host, admin
     if is_bad:
         host.machine.cards[0].cuda = f"46@{host.next_version}"
 
-    run = attempt(host, driver_change(site, rollback=True), *settings_for(host))
+    run = attempt(host, driver_change(site, rollback=True))
 
     if is_bad:
         assert run.stats["rolled_back"] == [NAME], run.summary

@@ -69,7 +69,7 @@ def test_the_mig_wait_has_a_line_for_each_part_and_names_the_service_of_a_monito
 @on("docker")
 def test_no_rollout_is_offered_if_a_container_would_lose_its_gpu(admin, site):
     assert "rollout" not in printed(admin.converge(HALVES))
-    assert site.run("rollout", section=HALVES, restart_workloads=True).stats["reasons"] == {NAME: "DevicesWouldBeLost"}
+    assert site.run("rollout", section=HALVES).stats["reasons"] == {NAME: "DevicesWouldBeLost"}
 
 
 @on("docker")
@@ -80,14 +80,14 @@ def test_no_rollout_is_offered_on_a_host_with_a_virtual_machine(host, admin, sit
 
     assert "waits" in advice
     assert "rollout" not in advice
-    assert "virtual machine" in site.run("rollout", section=section, restart_workloads=True).summary
+    assert "virtual machine" in site.run("rollout", section=section).summary
 
 
 @on("docker")
 def test_no_rollout_is_offered_that_an_x_server_would_stop(host, admin, site, tmp_path):
     Tenants(host, host.machine.cards[1], tmp_path).client()
 
-    assert "Xorg" in site.run("rollout", section=SECOND_GPU, restart_workloads=True, check=True).summary
+    assert "Xorg" in site.run("rollout", section=SECOND_GPU, check=True).summary
     assert "rollout" not in printed(admin.converge(SECOND_GPU))
 
 
@@ -113,7 +113,7 @@ def test_the_rollout_that_the_agent_names_changes_the_driver(host, admin, site):
 @on("docker")
 def test_the_status_names_the_run_that_finishes_a_planned_rollout(host, admin, site):
     host.run_container("train", "python3", "cdi", "1", computes=True)
-    site.run("rollout", section=new_driver(host), restart_workloads=True)
+    site.run("rollout", section=new_driver(host))
     host.play(("docker", "stop", "train"))
     host.containers.pop()
 
@@ -124,7 +124,7 @@ def test_the_status_names_the_run_that_finishes_a_planned_rollout(host, admin, s
 def test_the_status_names_the_task_file_of_an_unfinished_patch_as_patch_does(admin, site):
     site.host.put("/run/reboot-required", "")
     tasks = site.task_file("firmware.yml", lambda: None)
-    site.run("patch", bcd_reboot_patch_tasks=tasks, restart_workloads=True, hook=after("firmware.yml", kill))
+    site.run("patch", bcd_reboot_patch_tasks=tasks, hook=after("firmware.yml", kill))
     site.clock.sleep(86400)
     site.host.unix += 86400
     advice = admin.module("host_status")["rollout"]["message"]

@@ -15,7 +15,7 @@ from tests.unit.lived_in.host import NAME, LivedInHost
 from tests.unit.lived_in.long_jobs import end_job
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch, snapshot
 from tests.unit.lived_in.sections import on
-from tests.unit.lived_in.workloads import SWITCH, line, run_python
+from tests.unit.lived_in.workloads import line, run_python
 
 JOB_LABEL = {"bcd.dev/workload": "job"}
 
@@ -40,7 +40,7 @@ def reset_by_reboot(site):
 def test_a_job_without_a_gpu_blocks_a_reboot_until_the_override(host, site, job):
     host.run_container("export", "pg_dump", "", "", labels=JOB_LABEL)
     start_backup(host)
-    run_job = partial(job(site), jobs="back*", **SWITCH)
+    run_job = partial(job(site), jobs="back*")
     before = snapshot(host)
 
     reason = run_job().stats["left_out"][NAME]
@@ -54,7 +54,7 @@ def test_a_job_without_a_gpu_blocks_a_reboot_until_the_override(host, site, job)
 @on("docker")
 def test_a_job_does_not_block_a_reload_of_the_driver(host, site):
     pid = start_backup(host)
-    run = driver_change(site)(jobs="backup", **SWITCH)
+    run = driver_change(site)(jobs="backup")
     assert_done(run)
     assert host.pids["restic"] == pid
     assert "backup.service" in line(run, "Blocks a reboot")
@@ -65,7 +65,7 @@ def test_a_job_does_not_block_a_reload_of_the_driver(host, site):
 @on("docker")
 def test_a_job_that_starts_during_the_drain_blocks_the_patch(host, site):
     tasks = site.task_file("drain.yml", lambda: start_backup(host))
-    run = patch(site)(jobs="backup", drain_tasks=tasks, drain_timeout=0, **SWITCH)
+    run = patch(site)(jobs="backup", drain_tasks=tasks, drain_timeout=0)
     assert "service backup.service" in line(run, "Skipped")
     assert "restic" in host.pids
 
@@ -96,7 +96,7 @@ def test_a_job_does_not_undo_a_kept_drain(host, site):
 def test_an_undeclared_program_is_said_to_start_over(host, site):
     host.run_container("invoices", "python3", "", "")
     run_python(host, "import_invoices.py")
-    run_job = patch(site, **SWITCH)
+    run_job = patch(site)
     assert "import_invoices" not in run_job(check=True, servers="invoices").printed
 
     run = run_job()
@@ -145,6 +145,6 @@ def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels,
 @on("docker")
 def test_a_users_own_service_can_be_a_declared_job(host, site):
     host.spawn("restic", cgroup="/user.slice/user-1000.slice/user@1000.service/app.slice/backup.service")
-    run = patch(site)(jobs="backup", **SWITCH)
+    run = patch(site)(jobs="backup")
     assert "would end declared jobs: service backup.service" in run.summary
     assert "restic" in host.pids

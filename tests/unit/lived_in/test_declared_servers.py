@@ -17,7 +17,7 @@ from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
-from tests.unit.lived_in.workloads import SWITCH, add, changing, line
+from tests.unit.lived_in.workloads import add, changing, line
 
 pytestmark = [pytest.mark.slow, on("docker"), pytest.mark.sampled]
 NGINX = "nginx.service"
@@ -29,7 +29,7 @@ LABEL = {"bcd.dev/workload": "server"}
 def reboot(host, site):
     host.services.add(NGINX, active=True)
     add(host, f"/system.slice/{NGINX}", "nginx")
-    return partial(site.run, "reboot", request="2027-02", servers=["nginx"], ready_timeout=20, stable_time=10, **SWITCH)
+    return partial(site.run, "reboot", request="2027-02", servers=["nginx"], ready_timeout=20, stable_time=10)
 
 
 def failing(host, unit, operation="reboot"):
@@ -142,5 +142,5 @@ def test_other_maintenance_needs_the_servers_too(host, site, playbook):
     if playbook == "reset":
         xid(host, 0, 119)
         job = partial(site.run, "reset")
-    run = job(servers=["nginx"], hook=failing(host, NGINX, "gpu_verify"), **SWITCH)
+    run = job(servers=["nginx"], hook=failing(host, NGINX, "gpu_verify"))
     assert "nginx.service has failed" in run.stats["failed"][NAME]

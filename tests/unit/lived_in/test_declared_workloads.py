@@ -26,7 +26,6 @@ from tests.unit.lived_in.workloads import (
     FINISHED,
     JOBS,
     LISTENER,
-    SWITCH,
     changing,
     line,
     run_python,
@@ -96,7 +95,7 @@ def skip_reason(host, run_job, **variables):
 @pytest.mark.parametrize("name", [*SERVERS, *AT_WORK])
 def test_a_declared_server_is_paused_unless_someone_works_in_it(host, site, name):
     start_tree(host, {**SERVERS, **AT_WORK}[name])
-    preview = driver_change(site)(check=True, bcd_maintenance_servers="a[op]*", **SWITCH)
+    preview = driver_change(site)(check=True, bcd_maintenance_servers="a[op]*")
     assert ("container app" in line(preview, "Pause")) is (name in SERVERS)
     assert "bcd_maintenance_servers" not in preview.printed
     assert not line(preview, "Will not come back")
@@ -105,7 +104,7 @@ def test_a_declared_server_is_paused_unless_someone_works_in_it(host, site, name
 @pytest.mark.parametrize("kind", ["exec", "trains on request", "--rm"])
 def test_a_declaration_keeps_the_safeguards(host, site, kind):
     JOBS[kind](host)
-    assert skip_reason(host, driver_change(site), bcd_maintenance_servers="*", **SWITCH)
+    assert skip_reason(host, driver_change(site), bcd_maintenance_servers="*")
 
 
 @each_playbook
@@ -124,13 +123,13 @@ def test_the_printed_lines_let_the_host_finish(host, site, job):
 def test_the_manuals_skipped_server(host, site):
     host.run_container("comfyui", "python3", "", "1")
     run_python(host, "main.py")
-    assert_shown("undeclared-server", excerpt(driver_change(site)(**SWITCH).last_screen, "^Skipped", "^Next"))
+    assert_shown("undeclared-server", excerpt(driver_change(site)().last_screen, "^Skipped", "^Next"))
 
 
 def test_a_service_is_added_to_the_list_that_is_in_effect(host, site):
     start_service(host, "main.py")
     host.play(("systemctl", "disable", "model.service"))
-    job = driver_change(site, **SWITCH)
+    job = driver_change(site)
     assert 'bcd_rollout_servers: ["*-api", "model.service"]' in skip_reason(host, job, servers=["*-api"])
     assert "service model.service" in line(job(check=True, servers="model"), "Pause")
 
@@ -140,7 +139,7 @@ def test_a_service_and_its_container_share_a_declaration(host, site, name):
     start_on_gpu(host, "main.py", is_removed_on_exit=True)
     host.services.add("app.service", active=True)
     set_command(host, host.spawn("docker", cgroup="/system.slice/app.service"), "docker", "run", "--name=train")
-    job = driver_change(site, **SWITCH)
+    job = driver_change(site)
     assert "service app.service" in line(job(check=True, servers=name), "Pause")
     assert "is declared a job" in skip_reason(host, job, servers="*", jobs=name)
 
@@ -149,12 +148,12 @@ def test_a_label_needs_the_switch(host, site):
     start_on_gpu(host, "main.py", labels={LABEL: "server"}, restart="always")
     job = driver_change(site, pause_containers="notebook,llm-serve-1,transcoder")
     assert "variable bcd_rollout_restart_workloads=true" in skip_reason(host, job)
-    assert_done(job(**SWITCH))
+    assert_done(job())
 
 
 def test_compose_run_does_not_inherit_the_declaration(host, site):
     start_on_gpu(host, "embed.py", labels={LABEL: "server", "com.docker.compose.oneoff": "True"})
-    assert "Let that work end" in skip_reason(host, driver_change(site), **SWITCH)
+    assert "Let that work end" in skip_reason(host, driver_change(site))
 
 
 @pytest.mark.parametrize(
@@ -163,7 +162,7 @@ def test_compose_run_does_not_inherit_the_declaration(host, site):
 )
 def test_the_switch_never_stops_a_declared_job(host, site, job, label, lists):
     start_on_gpu(host, "serve.py", labels={LABEL: label})
-    run_job = partial(job(site), **lists, **SWITCH)
+    run_job = partial(job(site), **lists)
     assert "container train is declared a job" in skip_reason(host, run_job)
     preview = run_job(check=True, pause_containers="train")
     assert "serve.py in container train" in line(preview, "Will not come back")
@@ -172,7 +171,7 @@ def test_the_switch_never_stops_a_declared_job(host, site, job, label, lists):
 
 def test_an_ignored_job_without_a_gpu_is_named_and_not_repeated(host, site):
     host.run_container("backup", "restic", "", "", labels={LABEL: "job"})
-    run = patch(site, ignore_declared_jobs=True, **SWITCH)()
+    run = patch(site, ignore_declared_jobs=True)()
     assert "container backup" in line(run, "Will not come back after a reboot")
     assert "restic" not in host.pids
 
@@ -181,7 +180,7 @@ def test_a_declared_job_does_not_stop_with_the_server_that_it_requires(host, sit
     host.add_model_server()
     host.services.add("index.service", active=True)
     host.services.loaded["index.service"] = "[Unit]\nRequires=ollama.service\n"
-    assert "would stop index.service too" in skip_reason(host, driver_change(site), jobs="index", **SWITCH)
+    assert "would stop index.service too" in skip_reason(host, driver_change(site), jobs="index")
 
 
 @pytest.mark.parametrize(("labels", "text"), [({LABEL: "job"}, "backup is declared a job"), (SWARM, "Only Swarm")])
@@ -191,7 +190,7 @@ def test_docker_does_not_restart_under_a_job_or_a_task(host, site, labels, text)
     host.boot()
     host.run_container("backup", "restic", "", "", labels=labels)
     job = partial(site.run, "rollout", section={"container-toolkit": {"cdiOnly": False}})
-    assert text in skip_reason(host, job, **SWITCH)
+    assert text in skip_reason(host, job)
 
 
 @pytest.mark.parametrize("value", [True, {"app": "server"}, ["app["], "registry/org/image"], ids=str)
@@ -207,7 +206,7 @@ def test_a_server_that_never_listens_again_fails_its_host(host, site, option, co
     pid = host.pids["python3"]
     host.put(f"/proc/{pid}/net/tcp", LISTENER.format(port=8188))
     host.links[f"/proc/{pid}/fd/9"] = "socket:[4711]"
-    assert "Container train has not opened its port" in driver_change(site)(**{option: "train"}, **SWITCH).summary
+    assert "Container train has not opened its port" in driver_change(site)(**{option: "train"}).summary
 
 
 @pytest.fixture
@@ -259,7 +258,7 @@ def test_only_the_proxy_of_a_moved_container_is_reloaded(host, site, address, is
     server = host.containers[1]
     server.addresses = {"llm": "10.0.0.3"}
     host.start(server)
-    job = driver_change(site, **SWITCH)
+    job = driver_change(site)
     if is_resumed:
         job(hook=kill_at_gpu_test)
 
@@ -278,7 +277,7 @@ def test_only_the_proxy_of_a_moved_container_is_reloaded(host, site, address, is
 )
 def test_a_schedulers_task_is_left_to_the_drain_tasks(host, site, job, label):
     start_on_gpu(host, "serve.py", labels={label: "x8k2"})
-    run_job = partial(job(site), pause_containers="train", **SWITCH)
+    run_job = partial(job(site), pause_containers="train")
     assert "bcd_maintenance_drain_tasks" in skip_reason(host, run_job)
     assert_done(run_job(drain_tasks=site.task_file("drain.yml", lambda: host.play(("docker", "stop", "train")))))
     assert "python3" not in host.pids
@@ -286,12 +285,12 @@ def test_a_schedulers_task_is_left_to_the_drain_tasks(host, site, job, label):
 
 def test_a_task_without_a_gpu_is_neither_started_nor_missed_after_a_reboot(host, site):
     host.run_container("web.1.x8k2", "node", "", "", labels=SWARM)
-    assert FINISHED in patch(site, **SWITCH)().summary
+    assert FINISHED in patch(site)().summary
     assert "node" not in host.pids
 
 
 def test_a_task_that_an_earlier_release_has_paused_is_not_started(host, site):
-    job = driver_change(site, **SWITCH)
+    job = driver_change(site)
     job(hook=kill_at_gpu_test)
     record = json.loads(host.text(paused.PATH))
     record.pop("addresses", None)

@@ -23,7 +23,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, driver_change
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
-from tests.unit.lived_in.workloads import LISTENER, SWITCH, add
+from tests.unit.lived_in.workloads import LISTENER, add
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 DATABASE = "database.service"
@@ -106,7 +106,7 @@ def test_a_failed_service_ends_the_wait_for_a_restarted_container(host, site):
     server = host.containers[1]
     server.health_check = ("CMD", "true")
     host.start(server)
-    rollout = partial(driver_change(site), servers=["database"], **SWITCH)
+    rollout = partial(driver_change(site), servers=["database"])
     run, seconds = timed(host, rollout, "gpu_verify", damage)
     assert seconds < 90  # bcd still looks after the containers that only it would start again
     assert "database.service has failed" in run.stats["failed"][NAME]

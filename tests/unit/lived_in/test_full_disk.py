@@ -75,7 +75,7 @@ def fill_during_the_wait(monkeypatch, disk):
 @pytest.mark.safeguard
 @pytest.mark.parametrize(
     ("playbook", "given"),
-    [("patch", {}), ("reboot", {"request": "now", "update_system": True, "restart_workloads": True})],
+    [("patch", {}), ("reboot", {"request": "now", "update_system": True})],
 )
 def test_an_update_of_the_same_size_is_refused_until_it_has_the_advised_room(host, site, playbook, given):
     disk = Disk(host, free=100)
@@ -118,18 +118,18 @@ def test_a_rollout_is_refused_until_the_driver_has_the_advised_room(host, site):
     disk = Disk(host, free=2)
     before = snapshot(host)
 
-    run = site.run("rollout", section=NEW_DRIVER, restart_workloads=True)
+    run = site.run("rollout", section=NEW_DRIVER)
 
     assert snapshot(host) == before
     disk.free += int(re.search(r"Free at least (\d+) MiB", run.stats["failed"][NAME])[1])
-    assert_done(site.run("rollout", section=NEW_DRIVER, restart_workloads=True))
+    assert_done(site.run("rollout", section=NEW_DRIVER))
 
 
 @pytest.mark.slow
 def test_a_disk_that_fills_during_a_rollouts_wait_stops_no_server(host, site, monkeypatch):
     fill_during_the_wait(monkeypatch, Disk(host, free=600))
 
-    assert "has 3 MiB free" in site.run("rollout", section=NEW_DRIVER, restart_workloads=True).stats["failed"][NAME]
+    assert "has 3 MiB free" in site.run("rollout", section=NEW_DRIVER).stats["failed"][NAME]
     assert not host.interrupted
     assert host.faults() == []
 
@@ -157,7 +157,7 @@ def test_a_rollout_checks_again_before_its_download(host, site):
             disk.free = 3
         return perform()
 
-    run = site.run("rollout", section=NEW_DRIVER, restart_workloads=True, hook=fill_at_the_download)
+    run = site.run("rollout", section=NEW_DRIVER, hook=fill_at_the_download)
 
     assert run.stats["failed"][NAME].startswith("The file system / has 3 MiB free")
     assert not [call for call in host.calls if "--download-only" in call]

@@ -54,7 +54,7 @@ def test_every_playbook_is_content(host, admin, site):
     assert host.pids == pids
 
     host.upgrade_kernel()
-    patch = site.run("patch", section=units, restart_workloads=True)
+    patch = site.run("patch", section=units)
 
     assert_done(patch)
     assert "Warning" not in patch.printed

@@ -19,7 +19,7 @@ from tests.unit.fakes.tenants import end_process, start_guest
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
-from tests.unit.lived_in.workloads import CHECKED, FINISHED, LISTENER, LOGIN, SWITCH, add, bench, changing, line, repair
+from tests.unit.lived_in.workloads import CHECKED, FINISHED, LISTENER, LOGIN, add, bench, changing, line, repair
 from tests.unit.maintenance.support.clock import Killed
 
 pytestmark = [pytest.mark.slow, on("docker"), pytest.mark.sampled]
@@ -59,8 +59,8 @@ def server(host):
 def test_a_server_that_computes_but_does_not_work_fails_the_host_until_it_does(site, server, job, fault):
     fields, text = FAULTS[fault]
     run_job = job(site)
-    again = {**SWITCH, "bcd_rollout_retry": True}
-    assert text in line(run_job(hook=changing(server, **fields), **SWITCH), "Failed")
+    again = {"bcd_rollout_retry": True}
+    assert text in line(run_job(hook=changing(server, **fields)), "Failed")
     assert text in line(run_job(**again), "Failed")
     server.lifetime, server.healthy_after = inf, 0
     assert FINISHED in run_job(**again).summary
@@ -76,7 +76,7 @@ def test_a_broken_database_fails_the_host_until_that_is_accepted(host, site, pol
         vars(database).update(fields)
         host.start(database)
 
-    job = patch(site, **SWITCH)
+    job = patch(site)
     failure = line(job(hook=after("reboot", spoil)), "Failed")
     assert failure.count(text) == 1
     assert "variable bcd_reboot_stable_time=0" in failure
@@ -97,7 +97,7 @@ def test_what_was_broken_before_is_no_failure(host, site, fault):
     fields, _text = FAULTS[fault]
     host.run_container("database", "postgres", "", "", restart="always", **{**CHECKED, "healthy_after": inf, **fields})
     host.sleep(50)
-    assert FINISHED in patch(site, **SWITCH)().summary
+    assert FINISHED in patch(site)().summary
 
 
 @pytest.mark.parametrize(
@@ -110,7 +110,7 @@ def test_what_was_broken_before_is_no_failure(host, site, fault):
 )
 def test_a_large_model_gets_the_time_that_the_site_allows(site, server, start_period, timeout, text):
     hook = changing(server, healthy_after=1000, start_period=start_period)
-    assert text in driver_change(site)(hook=hook, ready_timeout=timeout, **SWITCH).summary
+    assert text in driver_change(site)(hook=hook, ready_timeout=timeout).summary
 
 
 @pytest.mark.parametrize(
@@ -132,7 +132,7 @@ def test_without_a_health_check_a_server_is_watched_until_it_listens(host, site,
             host.links[f"/proc/{pid}/fd/9"] = "socket:[4711]"
 
     host.settle = listen
-    assert text in driver_change(site)(hook=changing(server, **fields), **SWITCH).summary
+    assert text in driver_change(site)(hook=changing(server, **fields)).summary
 
 
 @pytest.mark.parametrize("policy", ["no", "always"])
@@ -144,7 +144,7 @@ def test_a_front_end_may_crash_until_the_model_has_loaded(host, site, server, po
         settle()
 
     host.settle = need_server
-    assert FINISHED in patch(site, **SWITCH)(hook=changing(server, healthy_after=280), ready_timeout=300).summary
+    assert FINISHED in patch(site)(hook=changing(server, healthy_after=280), ready_timeout=300).summary
     assert front.program in host.pids
 
 
@@ -157,13 +157,13 @@ def test_a_container_that_is_linked_to_a_paused_one_starts_after_it(host, site):
         return docker(host, argv)
 
     host.programs["docker"] = need_server
-    assert FINISHED in patch(site, **SWITCH)().summary
+    assert FINISHED in patch(site)().summary
     assert front.program in host.pids
 
 
 def test_a_front_end_that_crashes_during_a_reload_is_named(host, site):
     front = host.run_container("front", "node", "", "")
-    run = driver_change(site)(hook=changing(front, lifetime=1), **SWITCH)
+    run = driver_change(site)(hook=changing(front, lifetime=1))
     assert line(run, "Did not come back").endswith(": container front.")
 
 
@@ -198,7 +198,7 @@ def test_a_service_that_is_not_enabled_and_fails_is_named(host, site):
     host.services.disable("postgresql.service")
     add(host, "/system.slice/postgresql.service", "postgres")
     hook = after("reboot", lambda: host.services.state.update({"postgresql.service": "failed"}))
-    run = patch(site, **SWITCH)(hook=hook)
+    run = patch(site)(hook=hook)
     assert_done(run)
     assert ": service postgresql.service, which" in line(run, "Did not come back")
 
@@ -211,7 +211,7 @@ def test_a_training_run_that_starts_over_is_named(host, site, place):
     else:
         add(host, f"/system.slice/{name}", "python3 train.py")
     lost = f": python3 train.py in {place}, whose unsaved progress is lost."
-    job = patch(site, **SWITCH)
+    job = patch(site)
     assert line(job(check=True), "Will not come back after a reboot").endswith(lost)
     assert line(job(), "Did not come back").endswith(lost)
 
@@ -221,7 +221,7 @@ def test_a_guest_without_a_gpu_is_named_unless_it_starts_again(host, site):
     for pid, name in enumerate(("build", "router"), 90000):
         start_guest(host, pid, name, "")
     host.put("/etc/libvirt/qemu/autostart/router.xml", "")
-    job = patch(site, **SWITCH)
+    job = patch(site)
     assert ": virtual machine build, for which" in line(job(check=True), "Will not come back after a reboot")
     run = job(hook=after("reboot", lambda: end_process(host, 90000)))
     assert line(run, "Did not come back").endswith(": virtual machine build.")
@@ -234,7 +234,7 @@ def test_a_rootless_container_is_named_unless_its_user_has_another_in_its_place(
 
     start(1000, "a")
     start(1001, "b")
-    run = patch(site, **SWITCH)(hook=after("reboot", lambda: start(1001, "c")))
+    run = patch(site)(hook=after("reboot", lambda: start(1001, "c")))
     assert line(run, "Did not come back").endswith(": container aaaaaaaaaaaa of user 1000.")
 
 
@@ -246,7 +246,7 @@ def test_users_services_and_logins_without_an_audit_id_are_named(host, site):
     add(host, LOGIN.replace("-7", "-c1"), "gnome-shell")
     host.put("/run/systemd/sessions/c1", "TYPE=wayland\nCLASS=greeter\n")
     add(host, LOGIN.replace("-7", "-c2"), "rsync -a a b")
-    run = patch(site, **SWITCH)(hook=after("reboot", lambda: add(host, f"{folder}/sync.service", "sync")))
+    run = patch(site)(hook=after("reboot", lambda: add(host, f"{folder}/sync.service", "sync")))
     assert line(run, "Did not come back").endswith(
         ": service bot.service of user 1000, which a boot starts only if it is enabled and its user lingers; "
         "rsync in a login of user 1000, which someone started by hand."
@@ -257,7 +257,7 @@ def test_users_services_and_logins_without_an_audit_id_are_named(host, site):
 def test_a_resumed_run_names_what_the_killed_one_has_ended(host, site, job, operation):
     bench(host, "bash", "make")
     add(host, LOGIN, "rsync -a a b")
-    run_job, settings = job(site), {"pause_containers": "bench", **SWITCH}
+    run_job, settings = job(site), {"pause_containers": "bench"}
     run_job(hook=after(operation, kill), **settings)
     lost = line(run_job(**settings), "Did not come back")
     assert "make in container bench" in lost

@@ -16,7 +16,6 @@ from tests.unit.lived_in.host import DRIVER_UPDATES, NAME, NEW_KERNEL
 from tests.unit.lived_in.kube_worker import KubeWorker
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
 from tests.unit.lived_in.sections import HALVES, SEVENTHS, on
-from tests.unit.lived_in.steering import settings_for
 from tests.unit.lived_in.workstation import Workstation
 from tests.unit.maintenance.support.clock import Killed
 
@@ -25,12 +24,12 @@ pytestmark = pytest.mark.slow
 
 def reset_settings_for(host):
     """Only a reboot frees a GPU from a DaemonSet that no label pauses."""
-    return {KubeWorker: ["allow_reboot"], Workstation: ["pause_services"]}.get(type(host), settings_for(host))
+    return {KubeWorker: ["allow_reboot"], Workstation: ["pause_services"]}.get(type(host), [])
 
 
 def test_driver_change(host, site):
     before = host.site_state()
-    assert_done(attempt(host, driver_change(site), *settings_for(host)))
+    assert_done(attempt(host, driver_change(site)))
     assert host.machine.loaded.startswith(host.next_branch)
     assert_works(site, before)
 
@@ -43,7 +42,7 @@ def test_driver_change(host, site):
 def test_rollback(host, site, is_automatic):
     before, earlier = host.site_state(), host.machine.loaded
     host.machine.cards[0].cuda = f"46@{host.next_version}"
-    run = attempt(host, driver_change(site, rollback=is_automatic), *settings_for(host))
+    run = attempt(host, driver_change(site, rollback=is_automatic))
     assert run.has_failed
     if not is_automatic:
         assert host.machine.loaded == host.next_version
@@ -90,7 +89,7 @@ def test_mig_mode_of_an_a100_which_needs_a_reset(host, site):
 def test_mig_change_under_containers(host, site):
     before = host.site_state()
     section = {"mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-3g.40gb"}]}}
-    assert_done(attempt(host, partial(site.run, "rollout", section=section), "restart_workloads"))
+    assert_done(attempt(host, partial(site.run, "rollout", section=section)))
     assert_works(site, before)
     assert host.machine.instances(1) == ["3g.40gb"] * 2
 
@@ -128,7 +127,7 @@ def test_reset(host, site):
 
 def test_patch(host, site):
     before, boots = host.site_state(), host.boots
-    assert_done(attempt(host, patch(site), *settings_for(host)))
+    assert_done(attempt(host, patch(site)))
     assert host.text("/proc/sys/kernel/osrelease").strip() == NEW_KERNEL
     assert host.machine.loaded in DRIVER_UPDATES.values()
     assert "nothing is left to do" in patch(site)().text
@@ -147,11 +146,11 @@ def test_a_host_that_bcd_manages_keeps_its_settings(host, site, admin, job):
     before = host.site_state()
     if job == "driver":
         units["nvidia-driver"] = {**units["nvidia-driver"], "branch": "595"}
-        run = attempt(host, partial(site.run, "rollout", section=units), *settings_for(host))
+        run = attempt(host, partial(site.run, "rollout", section=units))
     elif job == "reset":
         run = attempt(host, partial(site.run, "reset", gpus=["0"]), *reset_settings_for(host))
     else:
-        run = attempt(host, patch(site, bcd_converge_units=units), *settings_for(host))
+        run = attempt(host, patch(site, bcd_converge_units=units))
     assert_done(run)
     test_jobs.assert_done(host, units)
     assert_works(site, before)

@@ -16,7 +16,6 @@ from tests.unit.fakes.tenants import STATE
 from tests.unit.lived_in.host import FABRIC_MANAGER, NAME, SERVICE
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
 from tests.unit.lived_in.sections import HALVES, add_site_service, on
-from tests.unit.lived_in.steering import settings_for
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.maintenance.support.controller import Action
 
@@ -82,7 +81,7 @@ def test_idle_clients_do_not_stop_a_job(host, site, job):
 def test_a_reset_names_the_service_of_an_unknown_monitor(host, site):
     add_agent(host)
     before = host.site_state()
-    assert_done(attempt(host, partial(site.run, "reset", gpus=["0"]), "restart_workloads"))
+    assert_done(attempt(host, partial(site.run, "reset", gpus=["0"])))
     assert_works(site, before)
 
 
@@ -107,7 +106,7 @@ def test_the_printed_command_recovers_a_half_changed_host(host, site, way):
 def test_a_model_server_is_paused_on_request(host, site, job):
     host.add_model_server()
     before = host.site_state()
-    assert_done(attempt(host, job(site), "restart_workloads"))
+    assert_done(attempt(host, job(site)))
     assert "ollama" in host.pids
     assert_works(site, before)
 
@@ -144,12 +143,10 @@ def test_a_mismatch_from_an_unattended_upgrade_is_repaired(host, site, job):
     before = host.site_state()
     host.upgrade_driver()
     if job == "reboot":
-        run = attempt(host, partial(site.run, "reboot"), "if_needed", *settings_for(host))
+        run = attempt(host, partial(site.run, "reboot"), "if_needed")
     else:
         branch = host.next_branch if job == "next branch" else str(host.machine.branch)
-        run = attempt(
-            host, partial(site.run, "rollout", section={"nvidia-driver": {"branch": branch}}), *settings_for(host)
-        )
+        run = attempt(host, partial(site.run, "rollout", section={"nvidia-driver": {"branch": branch}}))
     assert_done(run)
     assert_works(site, before)
 
@@ -346,7 +343,7 @@ def test_a_setting_that_was_never_applied_does_not_fail_a_requested_reboot(site)
 def test_a_request_spares_a_server_although_a_unit_waits_for_the_reboot(host, site, admin):
     assert admin.converge({"gpu-settings": {"ecc": False}})["reboot_required"]
     host.add_model_server()
-    assert_done(attempt(host, partial(site.run, "reboot", request="firmware"), "restart_workloads"))
+    assert_done(attempt(host, partial(site.run, "reboot", request="firmware")))
 
 
 @on("operator")

@@ -48,7 +48,7 @@ def test_a_node_stays_drained_until_its_port_is_back(host, site):
 def test_no_server_starts_on_an_empty_mount_point(host, site, fix):
     host.add_model_server()
     for _run in range(2):
-        run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
+        run = reboot(site, partial(host.unmount, "/data"))
         assert "/data is no longer mounted." in run.stats["failed"][NAME]
         assert "ollama" not in host.pids
 
@@ -56,7 +56,7 @@ def test_no_server_starts_on_an_empty_mount_point(host, site, fix):
         host.mount("/data", "cifs")
     elif fix == "fstab":
         host.put("/etc/fstab", "")
-    assert_done(reboot(site, restart_workloads=True, ignore_lost=["mounts"] if fix == "accept" else []))
+    assert_done(reboot(site, ignore_lost=["mounts"] if fix == "accept" else []))
     assert "ollama" in host.pids
     assert host.faults() == []
     assert site.admin.leaks() == set()
@@ -77,13 +77,13 @@ def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, pat
     bind(host, path)
     host.run_container("database", "postgres", "", "", binds=("/database", "/"))
     for _run in range(2):
-        run = reboot(site, partial(host.unmount, "/data"), restart_workloads=True)
+        run = reboot(site, partial(host.unmount, "/data"))
         assert "Still stopped for lack of /data: container llm-serve-1, serv" in run.stats["failed"][NAME]
         assert "vllm" not in host.pids
         assert {"jupyter", "ffmpeg", "postgres"} <= host.pids.keys()
 
     host.mount("/data", "cifs")
-    assert_done(reboot(site, restart_workloads=True))
+    assert_done(reboot(site))
     assert host.faults() == []
 
 
@@ -93,7 +93,7 @@ def test_only_the_containers_that_bind_a_lost_mount_stay_stopped(host, site, pat
 def test_a_mount_by_hand_whose_loss_is_accepted_is_named(host, site, end):
     host.mount("/mnt", "nfs4")
     server = bind(host, "/mnt/models")
-    job = partial(reboot, site, restart_workloads=True, ignore_lost="mounts")
+    job = partial(reboot, site, ignore_lost="mounts")
     text = "mount /mnt, which fstab does not mount, for container llm-serve-1."
     assert text in line(job(check=True), "Will not come back after a reboot")
 
@@ -192,7 +192,7 @@ def test_neither_a_disabled_service_nor_a_later_mount_counts_as_the_boots(host, 
 @pytest.mark.usefixtures("database")
 def test_a_rollout_without_a_reboot_keeps_a_share_that_was_mounted_by_hand(host, site):
     boots = host.boots
-    assert_done(driver_change(site)(restart_workloads=True))
+    assert_done(driver_change(site)())
     assert host.boots == boots
 
 
@@ -266,7 +266,7 @@ def test_a_baseline_of_release_1_4_is_verified(host, site):
 @pytest.mark.slow
 @on("docker")
 def test_the_timer_takes_the_advised_override_at_once(host, site):
-    timer = partial(reboot, site, partial(host.unmount, "/data"), restart_workloads=True, unattended=True)
+    timer = partial(reboot, site, partial(host.unmount, "/data"), unattended=True)
     assert "ignore_lost: [mounts] for this host" in timer().summary
 
     assert_done(timer(ignore_lost=["mounts"]))

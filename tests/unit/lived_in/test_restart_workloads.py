@@ -21,7 +21,6 @@ from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.workloads import (
     JOBS,
     LISTENER,
-    SWITCH,
     line,
     repair,
     run_python,
@@ -52,12 +51,12 @@ def database(host):
 @pytest.mark.parametrize("job", [driver_change, repair, patch, reboot_for_a_unit])
 def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, job):
     before, run_job = host.site_state(), job(site)
-    preview = run_job(check=True, **SWITCH)
+    preview = run_job(check=True)
     assert WORKLOADS in line(preview, "Pause")
     assert "container database" in line(preview, "Start again after a reboot")
     assert not line(preview, "Will not come back after a reboot")
 
-    run = run_job(**SWITCH)
+    run = run_job()
     assert_done(run)
     assert "nothing is left to do" in run.summary
     assert database.program in host.pids
@@ -66,7 +65,7 @@ def test_a_job_finishes_in_one_run_and_all_containers_run(host, site, database, 
 
 @pytest.mark.usefixtures("database")
 def test_the_manuals_preview(site):
-    preview = site.run("rollout", section=readme_units("595"), check=True, **SWITCH)
+    preview = site.run("rollout", section=readme_units("595"), check=True)
     assert_shown("restart-workloads", excerpt(preview.last_screen, "^Drain", until="^Next"))
 
 
@@ -90,7 +89,7 @@ def test_a_later_run_starts_the_database_after_a_kill(host, site, database):
             raise Killed
         return result
 
-    job = patch(site, **SWITCH)
+    job = patch(site)
     job(hook=kill_after_reboot)
     assert "container database" in site.admin.module("host_status")["rollout"]["message"]
     assert_done(job())
@@ -106,7 +105,7 @@ def test_a_container_that_finishes_during_a_reload_is_not_run_again(host, site):
         return perform()
 
     boots = host.boots
-    run = driver_change(site)(hook=finish_backup, **SWITCH)
+    run = driver_change(site)(hook=finish_backup)
     assert_done(run)
     assert host.boots == boots
     assert backup.program not in host.pids
@@ -115,7 +114,7 @@ def test_a_container_that_finishes_during_a_reload_is_not_run_again(host, site):
 
 def test_a_temporary_container_without_a_gpu_is_named_as_lost(host, site):
     host.run_container("scratch", "sleep", "", "", is_removed_on_exit=True)
-    job = patch(site, **SWITCH)
+    job = patch(site)
     assert "scratch, because it was started with --rm" in line(job(check=True), "Will not come back after a reboot")
     assert "container scratch" in line(job(), "Did not come back")
 
@@ -132,10 +131,10 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
     run_job = job(site)
     JOBS[kind](host)
     before = snapshot(host)
-    preview = run_job(check=True, **SWITCH)
+    preview = run_job(check=True)
     assert preview.stats["left_out"] or "python3" in line(preview, "Wait")
     assert not line(preview, "Will not come back after a reboot")
-    run = run_job(**SWITCH)
+    run = run_job()
     assert list(run.stats["left_out"]) == ["gpu-01"]
     assert "pause_containers=" not in run.summary
     assert snapshot(host) == before
@@ -145,8 +144,8 @@ def test_what_cannot_start_again_keeps_the_host_untouched(host, site, job, kind)
 def test_a_server_of_the_site_is_restarted(host, site, options):
     start_on_gpu(host, "serve.py", "--model", "/models/pretrained/llama", **options)
     job = driver_change(site)
-    assert "container train" in line(job(check=True, **SWITCH), "Pause")
-    assert_done(job(**SWITCH))
+    assert "container train" in line(job(check=True), "Pause")
+    assert_done(job())
     assert "python3" in host.pids
 
 
@@ -162,7 +161,7 @@ def test_a_server_of_the_site_is_restarted(host, site, options):
 def test_a_server_is_paused_with_its_wrapper_and_its_workers(host, site, parent, child, in_service):
     start_pair(host, parent, child, in_service)
     name = "service model.service" if in_service else "container train"
-    assert name in line(driver_change(site)(check=True, **SWITCH), "Pause")
+    assert name in line(driver_change(site)(check=True), "Pause")
 
 
 @pytest.mark.parametrize("job", [driver_change, repair])
@@ -170,13 +169,13 @@ def test_a_server_is_paused_with_its_wrapper_and_its_workers(host, site, parent,
 def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script, is_paused):
     run_job = job(site)
     start_service(host, script)
-    assert ("service model.service" in line(run_job(check=True, **SWITCH), "Pause")) is is_paused
+    assert ("service model.service" in line(run_job(check=True), "Pause")) is is_paused
 
 
 def test_a_training_run_without_a_gpu_is_named_and_does_not_start_over(host, site):
     host.run_container("train", "python3", "", "")
     run_python(host, "train.py")
-    job = patch(site, **SWITCH)
+    job = patch(site)
     assert "because it runs the job python3 train.py" in line(job(check=True), "Will not come back after a reboot")
     assert "container train" in line(job(), "Did not come back")
 
@@ -184,7 +183,7 @@ def test_a_training_run_without_a_gpu_is_named_and_does_not_start_over(host, sit
 def test_a_mismatch_does_not_hide_the_job_of_a_disabled_service(host, site):
     start_service(host, "server.py")
     host.play(("systemctl", "disable", "model.service"))
-    assert list(repair(site)(**SWITCH).stats["left_out"]) == ["gpu-01"]
+    assert list(repair(site)().stats["left_out"]) == ["gpu-01"]
 
 
 def test_a_repair_that_was_killed_before_its_boot_is_advised_again(host, site):
@@ -194,12 +193,12 @@ def test_a_repair_that_was_killed_before_its_boot_is_advised_again(host, site):
         return perform()
 
     job = repair(site)
-    job(hook=kill_at_reboot, **SWITCH)
+    job(hook=kill_at_reboot)
     host.unix += 5000  # the lease ends
     site.epoch += 5000
     assert "reboot --limit HOST -e bcd_reboot_if_needed=true" in site.admin.module("host_status")["rollout"]["message"]
-    assert "reboot -e bcd_reboot_if_needed=true" in site.run("reboot", **SWITCH).summary
-    assert_done(job(**SWITCH))
+    assert "reboot -e bcd_reboot_if_needed=true" in site.run("reboot").summary
+    assert_done(job())
     assert host.faults() == []
 
 
@@ -208,7 +207,7 @@ def test_a_job_does_not_stop_with_the_server_that_it_requires(host, site):
     host.boot()
     start_service(host, "main.py")
     host.services.loaded["model.service"] = "[Unit]\nRequires=ollama.service\n"
-    run = driver_change(site)(**SWITCH)
+    run = driver_change(site)()
     assert "Pausing ollama.service would stop model.service too" in run.summary
     assert "python3" in host.pids
 
@@ -226,10 +225,10 @@ def test_the_reboot_that_converge_advises_spares_a_job_and_starts_the_database(h
 def test_a_reset_pauses_only_the_users_of_its_gpu(host, site):
     sick_host.xid(host, 1, 119)
     server = host.pids["vllm"]
-    preview = site.run("reset", check=True, **SWITCH)
+    preview = site.run("reset", check=True)
     assert "container notebook" in line(preview, "Pause")
     assert "llm-serve-1" not in line(preview, "Pause")
-    assert_done(site.run("reset", **SWITCH))
+    assert_done(site.run("reset"))
     assert host.pids["vllm"] == server
     assert host.faults() == []
 
@@ -240,14 +239,14 @@ def test_a_restart_of_docker_pauses_the_database_too(host, site):
     host.boot()
     database = host.run_container("database", "postgres", "", "")
     job = partial(site.run, "rollout", section={"container-toolkit": {"cdiOnly": False}})
-    assert "container database" in line(job(check=True, **SWITCH), "Pause")
-    assert_done(job(**SWITCH))
+    assert "container database" in line(job(check=True), "Pause")
+    assert_done(job())
     assert database.program in host.pids
     assert host.faults() == []
 
 
 def test_the_preview_tells_a_reboot_from_a_reload(host, site):
-    job = partial(driver_change(site), **SWITCH)
+    job = driver_change(site)
     preview = job(check=True)
     assert not line(preview, "Reboot")
     assert "if the driver cannot be unloaded" in line(preview, "May reboot")

@@ -40,7 +40,7 @@ def test_patch_day_begins_no_host_after_its_window_has_closed(pair):
     """The clock starts at 00:00 UTC, and a boot takes two minutes."""
     before = snapshot(pair.hosts["b"])
 
-    run = pair.run("reboot", request="2026-12", window="00:00-00:01 UTC", restart_workloads=True)
+    run = pair.run("reboot", request="2026-12", window="00:00-00:01 UTC")
 
     assert run.stats["proved"] == ["a"]
     assert "Its window is closed" in run.stats["left_out"]["b"]
@@ -99,7 +99,7 @@ def test_a_training_run_inside_an_application_server_is_not_restarted(host, site
     host.put(f"/proc/{pid}/task/9999/comm", "pt_autograd_0\n")  # PyTorch's thread for gradients
     before = snapshot(host)
 
-    run = driver_change(site)(restart_workloads=True)
+    run = driver_change(site)()
 
     assert snapshot(host) == before
     assert "container api" in run.stats["left_out"][NAME]
@@ -116,7 +116,7 @@ def test_an_unhealthy_server_fails_its_host_until_it_recovers(host, site):
     def break_server():
         server.healthy_after = inf
 
-    patch_day = patch(site, restart_workloads=True, ready_timeout=10)
+    patch_day = patch(site, ready_timeout=10)
     first = patch_day(hook=after("reboot", break_server))
     second = patch_day()
 

@@ -78,7 +78,7 @@ def test_a_layout_names_the_service_of_an_unknown_monitor(host, site, changes_dr
     section = {**new_driver(host), **SECOND_GPU} if changes_driver else SECOND_GPU
     rollout = partial(site.run, "rollout", section=section, pause_containers=CONTAINERS)
     assert "variable bcd_rollout_restart_workloads=true" in skip_reason(rollout())
-    assert AGENT in rollout(restart_workloads=True, check=True).printed
+    assert AGENT in rollout(check=True).printed
     assert rollout(pause_services=AGENT).stats["changed"] == [NAME]
     assert host.faults() == []
 

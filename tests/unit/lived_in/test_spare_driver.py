@@ -20,7 +20,6 @@ from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, attempt, driver_change
 from tests.unit.lived_in.sections import TOOLKIT, apply, new_driver, on
-from tests.unit.lived_in.steering import settings_for
 
 OTHERS = {"fabric-manager": {}, **TOOLKIT}
 OLD = {"nvidia-driver": {"branch": "570"}, **OTHERS}
@@ -144,8 +143,8 @@ def test_a_render_job_beside_the_display_counts(host, admin):
 @pytest.mark.usefixtures("serving")
 def test_a_patch_and_a_reboot_do_not_slip_the_change_in(host, admin, site):
     admin.converge(NEW)
-    assert "Roll it out first" in site.run("patch", restart_workloads=True).summary
-    assert "Rebooted and verified" in site.run("reboot", restart_workloads=True, request="2027-01").summary
+    assert "Roll it out first" in site.run("patch").summary
+    assert "Rebooted and verified" in site.run("reboot", request="2027-01").summary
     assert host.machine.loaded.startswith("570.")
     assert host.faults() == []
 
@@ -156,7 +155,7 @@ def test_a_rollback_that_needs_a_reboot_is_not_spared(host, admin, site):
     earlier = host.machine.loaded
     admin.converge({"nvidia-driver": {"branch": earlier.partition(".")[0]}})
     host.machine.cards[0].cuda = f"46@{host.next_version}"
-    run = attempt(host, driver_change(site, rollback=True), *settings_for(host))
+    run = attempt(host, driver_change(site, rollback=True))
     assert run.stats["rolled_back"] == [NAME], run.summary
     assert host.machine.loaded == earlier
 

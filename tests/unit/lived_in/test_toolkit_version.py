@@ -50,7 +50,7 @@ def test_a_new_version_pauses_only_the_containers_with_a_gpu(host, site, admin, 
     assert "Docker must restart" not in site.run("rollout", section=toolkit(version=NEW)).summary
     capsys.readouterr()
 
-    assert_done(site.run("rollout", section=toolkit(version=NEW), restart_workloads=True))
+    assert_done(site.run("rollout", section=toolkit(version=NEW)))
 
     assert "database" not in capsys.readouterr().out
     assert host.version_of(TOOLKIT.name) == NEW
@@ -62,11 +62,11 @@ def test_a_rollout_refuses_a_missing_version_before_any_change(host, site, admin
     host.remove(STAMP)
     before = snapshot(host)
 
-    run = site.run("rollout", section={**toolkit(version="1.99.0"), **new_driver(host)}, restart_workloads=True)
+    run = site.run("rollout", section={**toolkit(version="1.99.0"), **new_driver(host)})
 
     assert "provides version 1.99.0" in run.stats["failed"][NAME]
     assert snapshot(host) == before
-    assert_done(site.run("rollout", section=toolkit(version=NEW), restart_workloads=True))
+    assert_done(site.run("rollout", section=toolkit(version=NEW)))
 
 
 @on("docker")
@@ -82,7 +82,7 @@ def test_a_waiting_version_is_locked_already(host, admin):
 @pytest.mark.parametrize("settings", [{}, {"version": NEW}])
 def test_the_spec_of_an_added_toolkit_follows_the_driver_back(host, site, settings):
     host.machine.cards[0].cuda = f"46@{host.next_version}"
-    given = {"section": {**toolkit(**settings), **new_driver(host)}, "restart_workloads": True}
+    given = {"section": {**toolkit(**settings), **new_driver(host)}}
     assert site.run("rollout", **given).has_failed
 
     run = site.run("rollout", rollback=True, **given)

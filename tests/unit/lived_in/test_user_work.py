@@ -17,7 +17,6 @@ from tests.unit.lived_in.workloads import (
     CHECKED,
     IN_AWAIT,
     LOGIN,
-    SWITCH,
     add,
     bench,
     line,
@@ -79,14 +78,14 @@ def test_work_in_a_gpu_container_keeps_the_host_untouched(host, site, job, kind)
     run_job = job(site)
     BUSY[kind](host)
     before = snapshot(host)
-    assert "The host is in use: container bench" in run_job(**SWITCH).summary
+    assert "The host is in use: container bench" in run_job().summary
     assert snapshot(host) == before
 
 
 @pytest.mark.parametrize("kind", IDLE)
 def test_an_idle_container_is_paused(host, site, kind):
     IDLE[kind](host)
-    preview = driver_change(site)(check=True, **SWITCH)
+    preview = driver_change(site)(check=True)
     assert "container bench" in line(preview, "Pause")
     assert "not come back" not in preview.printed
 
@@ -94,7 +93,7 @@ def test_an_idle_container_is_paused(host, site, kind):
 @pytest.mark.parametrize("job", [driver_change, repair])
 def test_the_pause_of_a_named_container_names_what_it_ends(host, site, job):
     bench(host, "bash", "make TOKEN=hunter2", "cc1plus")
-    run_job = partial(job(site), pause_containers="bench", **SWITCH)
+    run_job = partial(job(site), pause_containers="bench")
     lost = ": make in container bench, which someone started by hand."
     assert line(run_job(check=True), "Will not come back").endswith(lost)
     assert line(run_job(), "Did not come back").endswith(lost)
@@ -112,8 +111,8 @@ def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
         ": pg_dump in container bench, python3 ipykernel_launcher in service jupyter.service, rsync in a login of "
         "user 1000, wget in service jupyter.service, which someone started by hand."
     )
-    assert "nothing is left to do" in driver_change(site)(**SWITCH).summary  # it only reloads
-    job = patch(site, **SWITCH)
+    assert "nothing is left to do" in driver_change(site)().summary  # it only reloads
+    job = patch(site)
     assert line(job(check=True), "Will not come back after a reboot").endswith(lost)
     assert line(job(), "Did not come back").endswith(lost)
 
@@ -127,7 +126,7 @@ def test_a_run_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch
         return read(path)
 
     monkeypatch.setattr(host, "read", deny_children)
-    job = patch(site, **SWITCH)
+    job = patch(site)
     preview = job(check=True)
     assert "cannot be listed" in line(preview, "Will not come back")
     assert "cannot be listed" in line(preview, "Will not come back after a reboot")
@@ -141,7 +140,7 @@ def test_docker_is_not_restarted_under_a_users_work(host, site):
     host.boot()
     bench(host, "postgres", "pg_dump", gpu="", by_exec=True)
     before = snapshot(host)
-    job = partial(site.run, "rollout", section={"container-toolkit": {"cdiOnly": False}}, **SWITCH)
+    job = partial(site.run, "rollout", section={"container-toolkit": {"cdiOnly": False}})
     assert "In container bench, pg_dump looks like" in job().summary
     assert snapshot(host) == before
     assert_done(job(bcd_maintenance_pause_containers=["bench"]))
@@ -160,7 +159,7 @@ def test_the_driver_never_changes_under_a_container_that_the_pause_has_spared(ho
         return result
 
     monkeypatch.setattr(site, "run_module", work_during_a_pause)
-    summary = driver_change(site)(**SWITCH).summary
+    summary = driver_change(site)().summary
     assert ("nothing is left to do" if finishes else "Jobs keep starting in container notebook") in summary
     assert notebook.library == host.machine.library
     assert host.faults() == []
@@ -174,4 +173,4 @@ def test_a_job_without_a_gpu_does_not_stop_with_the_server_that_it_requires(host
     host.services.loaded["nightly.service"] = "[Unit]\nRequires=ollama.service\n"
     add(host, "/system.slice/nightly.service", command)
     host.services.state["nightly.service"] = state
-    assert "Pausing ollama.service would stop nightly.service too" in driver_change(site)(**SWITCH).summary
+    assert "Pausing ollama.service would stop nightly.service too" in driver_change(site)().summary

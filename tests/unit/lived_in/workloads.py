@@ -11,7 +11,6 @@ from tests.unit.fakes.tenants import start_container
 from tests.unit.lived_in.steering import after
 from tests.unit.lived_in.system_update import system_update
 
-SWITCH = {"bcd_maintenance_restart_workloads": True}
 LOGIN = "/user.slice/user-1000.slice/session-7.scope"
 # /proc/PID/syscall of ipykernel 6.31, up to the fourth argument. tests/real/docker has the kernels themselves.
 BETWEEN_CELLS, IN_AWAIT = "232 0x2a 0x7f1106c72ae0 0x4 0xffffffff ", "232 0x2a 0x7f1106c72ae0 0x4 0x182b8 "

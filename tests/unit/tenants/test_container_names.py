@@ -13,14 +13,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observati
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account import read_tenants
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.device_rules import describe_cut_off
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.occupancy import Occupancy
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.work.reboot import find_reboot
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.options import Options
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.parse_facts import parse_facts
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.report.reboot_preview import preview_reboot
 from tests.unit.fakes.hold_host import hold_host
 from tests.unit.fakes.tenants import start_container, start_process
-from tests.unit.maintenance.support.probes import WAITS, probe_result
 
 ID = "5a1e" * 16
 
@@ -60,21 +54,3 @@ def test_podman_s_container_has_its_name_and_a_rootless_one_its_owner(host, pare
     start_container(host, 77, "/dev/nvidia0", cgroup=cgroup)
     host.put("/proc/77/status", "Name:\tjupyter\nPPid:\t70\n")
     assert described(host) == [f"container {name} has a GPU"]
-
-
-def reboot_warning(tenant):
-    """Return the line of a reboot's preview that names the tenant."""
-    facts = parse_facts(probe_result(reboot_reasons={"cpu": WAITS}, tenants=[tenant.facts()]))
-    chosen = Options("reboot", {"kubernetes": "cordon"})
-    work = find_reboot(facts, chosen)
-    preview = preview_reboot(Occupancy(facts, chosen, work.pause), work)
-    [line] = [text for _label, text in preview.lines if tenant.description in text]
-    return line
-
-
-def test_a_reboot_advises_about_pods_only_where_one_runs(host):
-    start_container(host, 77, "/dev/nvidia0")
-    [container] = read_tenants(host, kinds=[Kind.GPU_CONTAINER])
-    process = container._replace(kind=Kind.PROCESS)
-    assert reboot_warning(process).endswith("a GPU. To wait for processes, set bcd_reboot_restart_workloads: true.")
-    assert reboot_warning(process._replace(kind=Kind.POD)).endswith("To evict pods first, set bcd_reboot_drain: true.")

@@ -35,7 +35,7 @@ def test_a_unit_whose_users_can_be_drained_is_offered_a_rollout(monkeypatch):
     report = PassReport()
     report.add("a", busy)
     for [line] in (describe_for_task({"units": [busy]}, "a"), report.remedies()):
-        assert line.endswith("-i hosts.yml bettercompute.bcd.rollout --limit a -e bcd_rollout_restart_workloads=true")
+        assert line.endswith("-i hosts.yml bettercompute.bcd.rollout --limit a")
 
 
 def test_no_rollout_is_offered_that_would_end_only_some_waits():
@@ -89,7 +89,7 @@ def test_a_tolerated_failure_keeps_the_lines_of_its_tool():
 def test_a_reboot_is_offered_only_when_it_would_help(monkeypatch):
     monkeypatch.setattr(context, "CLIARGS", SHIPPED)
     (line,) = describe_for_task({"units": [unit("RebootRequired")]}, "a", Caller(becomes=True))
-    assert "ansible-playbook -i hosts.yml --become bettercompute.bcd.reboot --limit a -e " in line
+    assert line.endswith("ansible-playbook -i hosts.yml --become bettercompute.bcd.reboot --limit a")
     unapplied = {"units": [unit("RebootRequired", step="Write a file")]}
     assert describe_for_task(unapplied, "a") == ["a waits: cpu: It waits."]
     assert describe_for_task(unapplied, "a", only=["sysctl"]) == []

@@ -49,7 +49,7 @@ class TimerRun(SiteRun):
         pool.runs[-1] = self.id  # only their number matters
 
     def _variables(self, section):
-        injected = {"bcd_reboot_drain", *(f"bcd_{self.playbook}_{name}" for name in TIMEOUTS)} - self.given.keys()
+        injected = {f"bcd_{self.playbook}_{name}" for name in TIMEOUTS} - self.given.keys()
         return {name: value for name, value in super()._variables(section).items() if name not in injected}
 
     @property

@@ -301,7 +301,7 @@ def test_a_pending_reboot_is_reported(host: FakeHost) -> None:
     StateFiles(host).need_reboot("cpu", "cpu: reboot the node")
     host.calls.clear()
     host.programs["stat"] = lambda host, _argv: Answer(0, f"{host.time() - 5 * 86_400}\n")
-    fix = "Run the reboot playbook on this host with the extra variable bcd_reboot_restart_workloads=true."
+    fix = "Run the reboot playbook on this host."
     assert bad(host) == [("reboot", f"A reboot has been pending for 5 days. {fix} cpu: reboot the node")]
 
 

@@ -33,7 +33,7 @@ def message(member: Member, code: str, effect: Effect) -> str:
 
 def test_a_host_with_a_pending_reboot_is_due_in_its_pool_and_site() -> None:
     found = one(probe_result(reboot_reasons={"cpu": WAITS}), {"bcd_pool": "p", "bcd_site": "fra"})
-    assert found == Member("one", "p", "fra", is_due=True)
+    assert found == Member("one", "p", "fra", canary=1, is_due=True)
 
 
 @pytest.mark.parametrize(

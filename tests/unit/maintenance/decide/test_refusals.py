@@ -35,7 +35,7 @@ def unreadable(fact):
         ("reboot", {"if_needed": True}, unreadable("reboot_causes"), "WorkUnknown"),
         ("reboot", REQUEST, unreadable("next_kernel"), "NextBootUnknown"),
         ("reboot", PATCH, {"facts": {"fragile_cdi_specs": ["/etc/cdi/nvidia.yaml"]}}, "StaticCdiSpec"),
-        ("reboot", {**REQUEST, "restart_workloads": True}, unreadable("clients"), "PauseFailed"),
+        ("reboot", {**REQUEST}, unreadable("clients"), "PauseFailed"),
         ("reset", BY_REBOOT, {"findings": [XID_79], "facts": BROKEN_BOOT}, "NextBootBroken"),
         ("reset", BY_REBOOT, {"findings": [XID_79], "facts": UNMANAGED_MIG}, "DevicesWouldBeLost"),
         ("reset", {}, {"findings": [XID], "installed": NEW}, "DriverMismatch"),

@@ -61,12 +61,14 @@ def test_a_host_that_no_longer_needs_its_reboot_stays_up(tmp_path, operation):
     assert fleet["a0"].is_unavailable is False
 
 
-def test_a_slurm_node_that_was_emptied_by_hand_is_rebooted_and_stays_drained(tmp_path):
+def test_a_slurm_node_that_was_emptied_by_hand_is_rebooted_only_on_request_and_stays_drained(tmp_path):
     fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
-    assert fleet.run("reboot").stats["rebooted"] == ["a0"]
+    assert fleet.run("reboot").stats["reasons"] == {"a0": "TakenOutByOthers"}
+    assert fleet["a0"].boots == 0
+    assert fleet.run("reboot", skip_drained=False).stats["rebooted"] == ["a0"]
     assert fleet["a0"].drained_by == "others"
     fleet = Fleet(tmp_path, 1, drained_by="others", **DUE)
-    run = fleet.run("reboot", hook=at("kube_node cordoned", change(drained_by="us")))
+    run = fleet.run("reboot", skip_drained=False, hook=at("kube_node cordoned", change(drained_by="us")))
     assert "no longer drained and empty" in run.stats["left_out"]["a0"]
 
 
@@ -144,9 +146,9 @@ def test_a_failed_reboot_without_a_cordon_sets_none(tmp_path):
     assert fleet["a0"].cordoned_by is None
 
 
-def test_a_node_that_does_not_come_back_uses_the_budget_without_stopping_the_pool(tmp_path):
+def test_a_node_that_does_not_come_back_stops_the_pool(tmp_path):
     run = Fleet(tmp_path, **DUE).run("reboot", max_unavailable="2", hook=at("reboot", change(is_ready=False)))
-    assert run.stats["rebooted"] == ["a0", "a1"]
+    assert run.stats["reasons"] == {"a0": "NotBackInService", "a1": "PoolStopped"}
     assert list(run.stats["failed"]) == ["a0"]
 
 

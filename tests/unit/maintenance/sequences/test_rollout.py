@@ -41,8 +41,8 @@ def test_a_driver_change_drains_reboots_verifies_and_returns_the_host(tmp_path):
     run = Fleet(tmp_path, 1, tenants=[POD, JOB]).run(**TASKS)
     assert run.by_host["a0"][5:] == [
         *("probe", "plan", "check_driver", "rollout_state draining", "save_unverified"),
-        *("slurm_node drained", "kube_node cordoned", "probe", "kube_node drained", "drain.yml", "save_baseline"),
-        *("probe", "rollout_state applying", "pass", "probe", "reboot", "probe"),
+        *("slurm_node drained", "kube_node cordoned", "kube_node cordoned", "probe", "kube_node drained", "drain.yml"),
+        *("save_baseline", "probe", "rollout_state applying", "pass", "probe", "reboot", "probe"),
         *("probe", "pass", "gpu_verify", "probe", "save_unverified", "verify.yml", "probe", "find_losses"),
         *("resume.yml", "kube_node schedulable", "slurm_node resumed", "save_return", "rollout_state done"),
     ]

@@ -289,7 +289,7 @@ def test_after_a_fault_at_any_operation_the_next_run_finishes_with_one_reboot(tm
 @pytest.mark.parametrize(("paused", "probes"), [([], 1), (["vllm"], 2)])
 def test_only_a_pause_calls_for_a_second_probe_before_the_patch(tmp_path, paused, probes):
     fleet = Fleet(tmp_path, 1, **NO_SCHEDULER)
-    operations = fleet.run("reboot", **PATCH, restart_workloads=True, pause_services=paused).by_host["a0"]
+    operations = fleet.run("reboot", **PATCH, pause_services=paused).by_host["a0"]
     before_patch = operations[operations.index("save_baseline") : operations.index("patch.yml")]
     assert before_patch.count("probe") == probes
 

@@ -94,7 +94,7 @@ class PoolOptions(Group):
     soak = Setting("time", "rollout", "reboot", default=0)
     window: Setting[tuple[Any, ...]] = Setting("window", default=())  # always open without any
     dry_run = Setting("flag", default=False)
-    fail_on_skipped = Setting("flag", default=False)
+    fail_on_skipped: Setting[bool | None] = Setting("flag", default=None)  # see maintenance/decide/skips.py
     unattended = Setting("flag", default=False)  # changes other defaults, in maintenance/variables/options.py
     skip_unreachable = Setting("flag", default=False)
 

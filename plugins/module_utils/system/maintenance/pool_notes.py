@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
+# By playbook, the field with the date since which its timer skips the host. A patch has unpatched_since instead.
+SKIP_DATES = {"rollout": "rollout_skipped_since", "reboot": "reboot_skipped_since", "reset": "reset_skipped_since"}
 SHAPE = {"noted_at": int, "is_in_maintenance": bool, "unpatched_since": int, "gave_way_at": int}
 OPTIONAL_SHAPE = {
     "pair": (str, None),
@@ -24,6 +26,7 @@ OPTIONAL_SHAPE = {
     "is_sick": (bool, None),
     "is_drained": (bool, None),
     "is_ignored": (bool, None),
+    **dict.fromkeys(SKIP_DATES.values(), (int, None)),
 }
 # The roles. A control node has the name of its scheduler.
 KUBERNETES = "Kubernetes"
@@ -46,8 +49,15 @@ class Note(NamedTuple):
     # A host with versions, when it last answered
     node: str = ""  # its name in its scheduler
     is_sick: bool = False  # since it got those versions
-    is_drained: bool = False  # by its administrator
+    is_drained: bool = False  # by its administrator; also without versions
     is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch; also without versions
+    # See SKIP_DATES
+    rollout_skipped_since: int = 0
+    reboot_skipped_since: int = 0
+    reset_skipped_since: int = 0
+
+    def skipped_since(self, playbook: str) -> int:
+        return getattr(self, SKIP_DATES[playbook]) if playbook in SKIP_DATES else 0
 
 
 def merge_notes(copies: Iterable[Mapping[str, Note]]) -> dict[str, Note]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from ....module_utils.system.maintenance.patch_record import PatchRecord
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
-from ....module_utils.system.maintenance.pool_notes import Note
+from ....module_utils.system.maintenance.pool_notes import SKIP_DATES, Note
 
 CLOCK_SKEW = 3600  # seconds by which two controllers may differ
 
@@ -25,7 +25,8 @@ def record_as_of(record: PatchRecord, now: float) -> PatchRecord:
 
 def note_as_of(note: Note, now: float) -> Note:
     """Return the note with each future date unknown. `noted_at` stays, because it only orders the copies."""
-    known: Note = _forget(note, now, "unpatched_since", "drain_ended_at", "idle_since", "outage_since", "claimed_at")
+    dates = ("unpatched_since", "drain_ended_at", "idle_since", "outage_since", "claimed_at", *SKIP_DATES.values())
+    known: Note = _forget(note, now, *dates)
     return known
 
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decide whether a host has gone too long without a patch."""
+"""Decide whether a host has gone too long without a patch, or without a timer's other work."""
 
 from __future__ import annotations
 
@@ -27,11 +27,19 @@ class PatchAge(NamedTuple):
 
     def describe_overdue(self, noted: int, now: float) -> str:
         """Return why the host is overdue, or "" if it is not."""
-        since = self.unpatched_since(noted)
-        if not self.overdue_days or now < since + self.overdue_days * DAY:
-            return ""
-        date = time.strftime("%Y-%m-%d", time.gmtime(since))
-        return f"It has had no complete patch since {date}, and the limit is {self.overdue_days} days."
+        return _describe_if_overdue("had no complete patch", self.unpatched_since(noted), self.overdue_days, now)
+
+
+def describe_long_skip(since: int, overdue_days: int, now: float) -> str:
+    """Return why a host is overdue if its timer skips it again, or "". `since` is the first skip, or 0."""
+    return _describe_if_overdue("been skipped", since, overdue_days, now) if since else ""
+
+
+def _describe_if_overdue(state: str, since: int, overdue_days: int, now: float) -> str:
+    if not overdue_days or now < since + overdue_days * DAY:
+        return ""
+    date = time.strftime("%Y-%m-%d", time.gmtime(since))
+    return f"It has {state} since {date}, and the limit is {overdue_days} days."
 
 
 def expected_watch(facts: Facts, options: Options, now: float) -> PatchWatch | None:

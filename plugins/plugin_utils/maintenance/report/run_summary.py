@@ -10,9 +10,19 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple
 
+from ....module_utils.system.maintenance.patch_waits import TAKEN_OUT
 from ....module_utils.system.maintenance.state import NextRun
 from ....module_utils.system.maintenance.updates import describe_left_out, intended, missing
-from ..model.blocker import CANARY_FAILED, JOBS_RUNNING, PACKAGES_UNAVAILABLE, UPDATE_FAILED, Blocker, Effect
+from ..decide.skips import SkipPolicy
+from ..model.blocker import (
+    CANARY_FAILED,
+    JOBS_RUNNING,
+    NO_LONGER_DUE,
+    PACKAGES_UNAVAILABLE,
+    UPDATE_FAILED,
+    Blocker,
+    Effect,
+)
 from ..model.outcome import DROPPED, VERIFY, WORK, Outcome
 from ..pool.admission import Pool
 from ..pool.canaries import WITHOUT_UPDATE
@@ -27,7 +37,9 @@ class PlanSummary(NamedTuple):
     """What the summary needs to know from the planning, beside the plan."""
 
     next_runs: dict[str, NextRun]  # what hosts needed before this run
-    fails_if_skipped: Mapping[str, str] = {}  # host -> why
+    skip_policies: Mapping[str, SkipPolicy] = {}  # by host
+    parked: Sequence[str] = ()  # the hosts that an administrator had drained or cordoned before this run
+    long_skips: Mapping[str, str] = {}  # host -> why it is overdue if this run skips it too
     notes: Mapping[str, Mapping[str, str]] = {}  # label -> host -> text
     overdue: Mapping[str, str] = {}  # host -> why, before this run
     rollback_advice: Mapping[str, str] = {}  # of the canaries that have failed since their patch
@@ -90,6 +102,17 @@ class RunSummary:
         return {host: blocker for host, blocker in self.left_out.items() if host not in others}
 
     @cached_property
+    def parked(self) -> set[str]:
+        """The hosts that an administrator has drained or cordoned, before the run or during it."""
+        during_run = [host for host, it in self.skipped.items() if it.code == TAKEN_OUT and host in self.outcomes]
+        return {*self.plan_summary.parked, *during_run}
+
+    @cached_property
+    def left_undone(self) -> dict[str, Blocker]:
+        """The skipped hosts that still need their work, and that no administrator has taken out."""
+        return {host: it for host, it in self.skipped.items() if it.code != NO_LONGER_DUE and host not in self.parked}
+
+    @cached_property
     def kept_out(self) -> list[str]:
         """The hosts that have passed, but that someone else or a health check keeps out of service."""
         passed = [host for host, outcome in self.outcomes.items() if outcome.blocker is None]
@@ -99,7 +122,9 @@ class RunSummary:
     def overdue(self) -> dict[str, str]:
         """The hosts that are still overdue, and why."""
         patched = {host for host, outcome in self.outcomes.items() if outcome.is_patched}
-        return {host: why for host, why in self.plan_summary.overdue.items() if host not in patched}
+        unpatched = {host: why for host, why in self.plan_summary.overdue.items() if host not in patched}
+        long_skips = self.plan_summary.long_skips
+        return unpatched | {host: long_skips[host] for host in self.left_undone if host in long_skips}
 
     @cached_property
     def next_runs(self) -> dict[str, NextRun]:

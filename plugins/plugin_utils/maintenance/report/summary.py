@@ -114,9 +114,19 @@ def host_errors(summary: RunSummary, *, is_brief: bool = False) -> dict[str, str
     if summary.plan.is_dry:
         return errors
     for host, blocker in summary.skipped.items():
-        if why := summary.plan_summary.fails_if_skipped.get(host):
+        if why := _why_skip_fails(summary, host, blocker):
             errors[host] = sentences(f"{host} was skipped: {describe(blocker)}", why)
     for host, why in summary.overdue.items():
         wait = describe(summary.left_out[host]) if host in summary.left_out else ""
-        errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
+        if host not in summary.parked:
+            errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
     return errors
+
+
+def _why_skip_fails(summary: RunSummary, host: str, blocker: Blocker) -> str:
+    """Return the end of a skipped host's error, or "" if it passes. A host that has stopped its pool fails for all."""
+    policy = summary.plan_summary.skip_policies[host]
+    if policy.why_any_fails:
+        return policy.why_any_fails
+    has_failed_culprit = any(culprit in summary.failed for culprit in _culprits(summary, host, blocker))
+    return policy.override if host in summary.left_undone and not has_failed_culprit else ""

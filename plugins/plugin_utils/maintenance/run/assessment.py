@@ -30,6 +30,7 @@ from ..decide.overdue import read_patch_age
 from ..decide.remedies import next_run_after
 from ..decide.rollback_advice import record_with_exclusion
 from ..decide.situation import Moment
+from ..decide.skips import read_skip_policy
 from ..decide.work.patch import record_after_reading
 from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
 from ..model.budget import parse_limit
@@ -185,7 +186,8 @@ def _entry(identity: Identity, facts: Facts, options: Options, decision: Decisio
         is_idle=is_drained and not member.has_jobs,
         is_cordoned_for_window=may_uncordon and _stays_drained_for_window(options, decision),
         is_local=options.is_local,
-        fails_if_skipped=_why_skip_fails(facts, options),
+        skip_policy=read_skip_policy(facts, options),
+        is_parked=is_drained_by_others(facts) and decision.availability.is_out_of_reach,
         files=options.task_files,
         request=decision.work.reboot.request,
         finished_requests=facts.stored.patch.requests.finished,
@@ -258,13 +260,3 @@ def _earlier_rollout(facts: Facts) -> EarlierRollout:
     return EarlierRollout(
         stored.is_marked, stored.rollout.phase, stored.rollout_run.planned, stored.rollout_run.returned
     )
-
-
-def _why_skip_fails(facts: Facts, options: Options) -> str:
-    if facts.nvidia.driver.has_mismatch:
-        return "Its driver does not match its library, so new GPU programs fail."
-    if facts.stored.rollout.has_partial_disruptive_change:
-        return "It has part of a rollout's change, and is not verified."
-    if options.pool.fail_on_skipped:
-        return f"{options.variable('fail_on_skipped')} is set."
-    return ""

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.state import NextRun
 from ..decide.overdue import PatchAge
+from ..decide.skips import SkipPolicy
 from ..model.canary_state import CanaryState
 from ..model.work import Request
 from ..pool.member import Member
@@ -67,7 +68,8 @@ class Entry(NamedTuple):
     is_in_window: bool = False  # of the run that has drained it
     is_cordoned_for_window: bool = False  # only its closed window prolongs its Node's kept drain
     is_local: bool = False
-    fails_if_skipped: str = ""  # why
+    skip_policy: SkipPolicy = SkipPolicy()
+    is_parked: bool = False  # an administrator has drained or cordoned it, and the run leaves it alone
     files: Sequence[str] = ()  # the site's task files
     request: Request = Request()
     finished_requests: Sequence[str] = ()

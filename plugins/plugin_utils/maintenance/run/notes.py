@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from ....module_utils.system.maintenance.pool_notes import Note, merge_notes
+from ....module_utils.system.maintenance.pool_notes import SKIP_DATES, Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PatchOptions, PoolOptions
 from ..decide.future_dates import note_as_of
 from ..model.blocker import (
@@ -78,6 +78,13 @@ class PoolNotes:
         if entry.request.has_patch and not is_mirror_untried:
             self._date(host, "outage_since", now, applies=code == PACKAGES_UNAVAILABLE)
 
+    def note_skip(self, entry: Entry, playbook: str, now: float, *, is_skipped: bool) -> None:
+        """Date the first of a timer's skips in a row. Only the same playbook ends them, also by hand."""
+        if playbook not in SKIP_DATES or entry.patch_age:
+            return
+        if PoolOptions(entry.options).unattended or not is_skipped:
+            self._date(entry.member.host, SKIP_DATES[playbook], now, applies=is_skipped)
+
     def _date(self, host: str, name: str, now: float, *, applies: bool) -> None:
         """Set a date when its condition begins, and clear it when that ends."""
         if applies != bool(getattr(self.of(host), name)):
@@ -102,8 +109,9 @@ class PoolNotes:
             is_ignored = note.is_ignored and not note.is_in_maintenance  # a killed run may have begun new work
             is_in_maintenance = member.has_unverified_work and not is_ignored
             self._set(member.host, now, is_in_maintenance=is_in_maintenance, is_ignored=is_ignored)
+            self._set(member.host, now, is_drained=entry.is_drained_by_others)
         if member.is_probed and note.versions:
-            self._set(member.host, now, node=entry.node, is_drained=entry.is_drained_by_others)
+            self._set(member.host, now, node=entry.node)
         if entry.is_in_window or not entry.is_idle:
             self._date(member.host, "idle_since", now, applies=entry.is_idle)
         since = entry.patch_age.unpatched_since(note.unpatched_since) if entry.patch_age else 0

@@ -15,6 +15,7 @@ from ....module_utils.system.maintenance.patch_watch import DAY
 from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, DrainOptions, PoolOptions
 from ...sentences import sentences
+from ..decide.overdue import describe_long_skip
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, WINDOW_CLOSED, Blocker, Effect
 from ..model.options import ONE_OFF
 from ..pool.admission import Pool
@@ -114,8 +115,10 @@ def plan_run(
     for pool in pools:
         notes[pool.name].begin_maintenance(pool.operations, now)
     plan_summary = _plan_summary(plan, entries, scope, _overdue(entries, notes, now))
-    plan_summary = _with_long_waits(
-        plan_summary, [it for it in entries if it.member.pool not in plan.taken], notes, now
+    own = [entry for entry in entries if entry.member.pool not in plan.taken]
+    plan_summary = _with_long_waits(plan_summary, own, notes, now)
+    plan_summary = plan_summary._replace(
+        parked=_parked_hosts(entries, notes), long_skips=_long_skips(playbook, entries, notes, now)
     )
     return PlannedRun(plan, _preview(plan, entries), plan_summary, pools, marks, notes, history)
 
@@ -197,6 +200,28 @@ def _overdue(entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -
     return overdue
 
 
+def _long_skips(playbook: str, entries: list[Entry], notes: Mapping[str, PoolNotes], now: float) -> dict[str, str]:
+    long_skips = {}
+    for entry in entries:
+        since = notes[entry.member.pool].of(entry.member.host).skipped_since(playbook)
+        if not entry.patch_age and (message := describe_long_skip(since, entry.skip_policy.overdue_days, now)):
+            long_skips[entry.member.host] = message
+    return long_skips
+
+
+def _parked_hosts(entries: list[Entry], notes: Mapping[str, PoolNotes]) -> list[str]:
+    """Return the hosts that an administrator has drained or cordoned, and perhaps switched off."""
+    drained_nodes = {(entry.member.pool, node) for entry in entries for node in entry.drained_nodes}
+    parked = []
+    for entry in entries:
+        member = entry.member
+        note = notes[member.pool].of(member.host)
+        was_drained = note.is_drained or (member.pool, note.node or member.host) in drained_nodes
+        if entry.is_parked or (was_drained and not member.is_probed):
+            parked.append(member.host)
+    return parked
+
+
 def _with_long_waits(
     plan_summary: PlanSummary, entries: list[Entry], notes: Mapping[str, PoolNotes], now: float
 ) -> PlanSummary:
@@ -222,7 +247,7 @@ def _plan_summary(plan: Plan, entries: list[Entry], scope: Scope, overdue: Mappi
     own = [entry for entry in entries if entry.member.pool not in plan.taken]
     return PlanSummary(
         next_runs={entry.member.host: entry.next_run for entry in own if entry.next_run and _matters(entry, plan)},
-        fails_if_skipped={host: entry.fails_if_skipped for host, entry in targets.items()},
+        skip_policies={host: entry.skip_policy for host, entry in targets.items()},
         notes=_notes_by_label(targets),
         overdue=overdue,
         rollback_advice=_rollback_advice(entries),

@@ -51,8 +51,8 @@ UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,
     "skip_unreachable": True,
-    "overdue_days": 45,
 }
+TIMER_OVERDUE_DAYS = 45
 
 
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
@@ -86,7 +86,8 @@ def read_patch_options(variables: Variables, now: float) -> Options:
 
 def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any], *, is_patch: bool = False) -> Options:
     if given.get("unattended"):
-        given = _with_unattended_defaults(given, playbook)
+        deadline = {"overdue_days": TIMER_OVERDUE_DAYS, **read_settings(variables, REBOOT, only="overdue_days")}
+        given = _with_unattended_defaults({**deadline, **given}, playbook)  # every timer has that deadline
     if playbook == REBOOT:
         _settle_reboot_drain(given)
     gpu_test = {}

@@ -101,7 +101,7 @@ class TestAHoldArrivesAfterPlanning:
     def played(cls, hosts):
         with interrupt.before("Show the waves", lambda: hosts.host("held").write(HELD, SPEC)) as environment:
             played = hosts.play("reboot", as_json=True, variables=environment)
-        assert played.rc == 0, played.out
+        assert set(failed(played)) == {"held-01"}, played.out
         return played
 
     def test_its_host_stays_up(self, hosts, played):
@@ -146,7 +146,8 @@ class TestARunThatSkipsHosts:
     @classmethod
     def played(cls, hosts):
         played = hosts.play("reboot", as_json=True)
-        assert played.rc == 0, played.out
+        assert played.rc == 2, played.out
+        assert set(failed(played)) == {"held-01", "runs-01"}
         return played
 
     def test_a_host_that_needs_no_reboot_is_only_probed(self, hosts, played):
@@ -327,7 +328,7 @@ def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_p
     assert any("due-01: A reboot is needed. { { lookup(" in line for line in planned(played))
     assert set(end(played)["left_out"]) == {"held-01"}
     assert end(played)["proved"] == ["due-01"]
-    assert set(failed(played)) == {"vain-01"}
+    assert set(failed(played)) == {"held-01", "vain-01"}
     assert list(tmp_path.glob("evaluated*")) == []
 
 

@@ -49,7 +49,7 @@ def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_pat
         start_hook_container(host, "jupyter")
     ignores = "{{ inventory_hostname == 'gpu-02' }}"
     played = pool.play("rollout", bcd_converge_units=section(GOOD), bcd_rollout_ignore_processes=ignores)
-    assert played.rc == 0, errors(played)
+    assert played.rc == 2, errors(played)
     assert pool.drivers() == [OLD, GOOD], errors(played)
     assert "container of process 77 (jupyter) has a GPU" in stats(played)["left_out"]["gpu-01"]
     assert "may lose their GPUs: container of process 77" in played.out
@@ -225,7 +225,8 @@ class TestSlurmNodesWithAJob:
     @classmethod
     def end(cls, hosts):
         played = hosts.play("rollout", as_json=True)
-        assert played.rc == 0, errors(played)
+        assert played.rc == 2, errors(played)
+        assert stats(played)["failed"] == {}
         return stats(played)
 
     def test_a_harmless_change_leaves_the_job_running_and_removes_no_unit(self, hosts, end):

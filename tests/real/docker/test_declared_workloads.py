@@ -72,7 +72,7 @@ def test_a_labelled_server_is_restarted_unless_it_trains_and_no_proxy_is_reloade
     wait_until(lambda: fetch(host, "studio", 8000), "the server")
 
     fetch(host, "studio", 8000, "--post-data=go")
-    assert "train.py looks like" in roll_out(host, NEW)
+    assert "train.py looks like" in roll_out(host, NEW, rc=2)
     assert "train.py" in host.run("docker top studio").stdout
 
     host.docker_exec("studio", "touch /trained")
@@ -93,7 +93,7 @@ def test_a_job_without_a_gpu_blocks_the_reboot_and_an_unknown_program_starts_ove
     start(host, "web", "none", "exec httpd -f -p 8000")
     start(host, "backup", "none", "sleep 9999", "--label=bcd.dev/workload=job")
 
-    assert "declared jobs: container backup" in maintain(host, "reboot", bcd_reboot_request="jobs").messages
+    assert "declared jobs: container backup" in maintain(host, "reboot", rc=2, bcd_reboot_request="jobs").messages
     assert "sleep" in host.run("docker top backup").stdout
 
     host.run("docker stop backup")
@@ -118,7 +118,7 @@ def test_a_swarm_service_keeps_its_replicas(host, tmp_path):
     wait_until(lambda: replicas(host, "model") and replicas(host, "web"), "the tasks")
     before = replicas(host, "model")
 
-    messages = roll_out(host, NEWEST)
+    messages = roll_out(host, NEWEST, rc=2)
     assert replicas(host, "model") == before
     assert "bcd_maintenance_drain_tasks" in messages
 

@@ -233,7 +233,7 @@ def test_the_first_hour_ends_nothing(tmp_path, host, project):
     output = project.run(SET_UP)
     assert "in use: container train" in output
     assert ADVICE in output
-    assert "Skipped (1)" in project.run(ROLLOUT)
+    assert "Skipped (1)" in project.run(ROLLOUT, rc=2)
     assert snapshot(host) == before
     assert_serves(host, NEXT_BRANCH)
 

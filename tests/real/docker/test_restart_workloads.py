@@ -110,9 +110,9 @@ def host():
         yield running
 
 
-def maintain(host, playbook, *options, **variables):
+def maintain(host, playbook, *options, rc=0, **variables):
     run = run_with_reboots(lambda: Login(host).play(playbook, *options, **INVENTORY, **variables), host)
-    assert run.rc == 0, run.messages
+    assert run.rc == rc, run.messages
     return run
 
 
@@ -181,7 +181,7 @@ def test_neither_a_restart_policy_nor_a_port_makes_a_job_a_server(host):
     started = host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout
     change = {"bcd_converge_units": units(version=NEW)}
 
-    skipped = maintain(host, "rollout", **change).messages
+    skipped = maintain(host, "rollout", rc=2, **change).messages
     assert "In container trainer, sh embed.sh" in skipped
     assert "In container api" not in skipped
     assert host.run("docker inspect --format={{.State.StartedAt}} trainer").stdout == started

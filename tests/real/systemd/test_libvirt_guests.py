@@ -30,9 +30,9 @@ def host():
         yield started
 
 
-def patch(host, **variables):
+def patch(host, rc=0, **variables):
     run = run_with_reboots(lambda: Login(host).play("patch", bcd_maintenance_stable_time=1, **variables), host)
-    assert run.rc == 0, run.messages
+    assert run.rc == rc, run.messages
     return run.messages
 
 
@@ -46,8 +46,8 @@ def test_the_printed_advice_ends_with_a_patched_host_and_a_running_guest(host):
     publish(host, "agent", 1)
     host.run("touch /run/reboot-required")
 
-    assert '["router"]' in patch(host)
-    host.run(re.search(r"virsh autostart \w+", patch(host, **SERVER))[0])
+    assert '["router"]' in patch(host, rc=2)
+    host.run(re.search(r"virsh autostart \w+", patch(host, rc=2, **SERVER))[0])
     assert host.exists("/run/reboot-required")
 
     patch(host, **SERVER)

@@ -34,7 +34,7 @@ def test_converge_leaves_the_driver_of_a_skipped_host_to_the_next_rollout(host, 
     host.add_model_server()
     run = site.run("rollout", section=new_driver(host))
     assert "ollama.service" in skip_reason(run)
-    assert not run.has_failed
+    assert run.has_failed
     assert read_mark(host).run == ""  # so the next rollout is a new one
     admin.converge(new_driver(host))
     assert host.faults() == []
@@ -43,12 +43,10 @@ def test_converge_leaves_the_driver_of_a_skipped_host_to_the_next_rollout(host, 
 
 
 @on("workstation")
-def test_a_skip_fails_the_run_on_request_or_if_the_host_is_broken(host, site):
+def test_a_skip_passes_on_request_unless_the_host_is_broken(host, site):
     host.add_model_server()
-    rollout = partial(site.run, "rollout", section=new_driver(host))
-    assert rollout(fail_on_skipped=True).has_failed
-    assert site.run("reset", gpus=["0"], fail_on_skipped=True).has_failed
-    assert not rollout(fail_on_skipped=True, dry_run=True).has_failed
+    rollout = partial(site.run, "rollout", section=new_driver(host), fail_on_skipped=False)
+    assert not rollout().has_failed
     host.upgrade_driver()
     assert "new GPU programs fail" in rollout().end["errors"][NAME]
 

@@ -57,6 +57,17 @@ def test_a_mismatch_fails_until_the_reboot(host):
 
 
 @on_docker
+def test_a_gpu_that_needs_a_reset_hides_no_mismatch(host):
+    sick_host.xid(host, 0, 48)
+    assert failure_message(sick_host.check(), "reboot") == ""
+
+    host.upgrade_driver()
+
+    assert "does not match libnvidia-ml" in failure_message(sick_host.check(), "reboot")
+    assert "xid-48" in failure_message(sick_host.check(), "reset")
+
+
+@on_docker
 def test_an_unloaded_driver_fails_until_it_is_converged(host, admin):
     unload_driver(host)
     assert_both_fail("installed, but not loaded", "Converge nvidia-driver")

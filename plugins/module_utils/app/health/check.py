@@ -17,7 +17,7 @@ from ...errors import BcdError, NotKnownYet, Refused, StepFailed
 from ...health.assessment import Health, assess, cleared_by_user, is_monitored
 from ...health.driver_fault import read_driver_fault
 from ...health.record import read_record, save_record
-from ...health.verdicts import IGNORE, REBOOT, VERDICTS
+from ...health.verdicts import IGNORE, REBOOT, RESET, VERDICTS
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_selects
 from ...nvidia.pci import with_pci_ids
@@ -26,7 +26,7 @@ from ..run.result import error_result, with_warnings
 from ..run.session import NO_ROOT, condition_journal, needs_helper, open_host
 from .pools import IN_INVENTORY, describe_capped
 from .quarantine import Quarantine, has_marks, service_outcomes, update_quarantine
-from .text import cannot_compute, describe_finding, format_health
+from .text import DRIVER_FAULT, cannot_compute, describe_finding, format_health
 
 NAME = "gpu-health"
 CLEAR_NEEDS_ROOT = "Only root can clear findings; the helper cannot. Set become: true for this task."
@@ -105,7 +105,7 @@ def failure_message(result: Mapping[str, Any], fail_on: str) -> str:
     verdicts = VERDICTS[VERDICTS.index(fail_on) :] if fail_on in VERDICTS else ()
     failing = [describe_finding(finding) for finding in result.get("findings", ()) if finding["verdict"] in verdicts]
     if REBOOT in verdicts and cannot_compute(result):
-        failing = ["The installed driver cannot compute.", *result["unreadable"], *result["notes"]]
+        failing += ["The installed driver cannot compute.", *result["unreadable"], *result["notes"]]
     return " ".join((*failing, result.get("msg", ""))).strip()
 
 
@@ -147,7 +147,8 @@ def _save_and_act(health: Health, host: Host, records: StateFiles, may_cordon: b
             notes += journal.observe_units(service_outcomes(host), is_whole=False)
         quarantine = quarantine._replace(notes=(*quarantine.notes, *dict.fromkeys(notes)))
     quarantine = quarantine._replace(error=f"{unsaved} {quarantine.error}".strip())
-    driver_fault = "" if health.fatal else read_driver_fault(host)  # a lost GPU can make each query hang
+    outranks_driver = any(finding.verdict != RESET for finding in health.fatal)
+    driver_fault = "" if outranks_driver else read_driver_fault(host)  # a lost GPU can make each query hang
     return _result(health, quarantine, driver_fault=driver_fault)
 
 
@@ -169,4 +170,5 @@ def _result(health: Health, quarantine: Quarantine, known: bool = True, driver_f
         "steps": [{"action": it.action, "disruption": it.disruption, "done": it.done} for it in quarantine.steps],
         "notes": [*notes, *quarantine.notes],
         "error": quarantine.error,
+        **({DRIVER_FAULT: True} if driver_fault and health.fatal else {}),
     }

@@ -12,6 +12,8 @@ from ...health.description import describe
 from ...health.record import Finding
 from ...health.verdicts import IGNORE
 
+DRIVER_FAULT = "_driver_fault"  # a private key of the result, for a fault that `healthy` cannot show beside a finding
+
 
 def format_health(result: Mapping[str, Any]) -> list[str]:
     """Return a summary, then a line for each finding, step and note."""
@@ -40,8 +42,8 @@ def describe_finding(finding: Mapping[str, Any]) -> str:
 
 
 def cannot_compute(result: Mapping[str, Any]) -> bool:
-    """Return whether the host is sick although no GPU is, so that its driver is the cause."""
-    return result.get("healthy") is False and result["verdict"] == IGNORE
+    """Return whether the host's driver has a fault. That is the cause if the host is sick although no GPU is."""
+    return DRIVER_FAULT in result or (result.get("healthy") is False and result["verdict"] == IGNORE)
 
 
 def summarize(result: Mapping[str, Any]) -> str:

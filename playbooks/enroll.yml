@@ -57,13 +57,7 @@
     - name: Set up the helper
       ansible.builtin.include_role:
         name: bettercompute.bcd.bcd_helper
-      when: bcd_enroll_helper | default(bcd_enroll_needs_helper) | bool
-      vars:
-        bcd_enroll_needs_helper: >-
-          {{ bcd_enroll_socket.stat.exists | default(false) or bcd_helper_state is defined
-             or [bcd_config_authorized_keys | default([]), bcd_config_members | default([]),
-                 bcd_config_status.pins.command_roots | default([]), bcd_config_status.pins.join_pin | default('')]
-                is any }}
+      when: lookup('bettercompute.bcd._needs_helper', config=bcd_config_status, socket=bcd_enroll_socket)
 
     - name: Set up the agent
       ansible.builtin.include_role:

@@ -21,6 +21,7 @@ from ...nvidia import pci
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
 from ...system.maintenance import kept_drain, patch_record
+from ...system.maintenance.future_dates import record_as_of, watch_as_of
 from ...system.maintenance.rollout_status import PHASES, WAITING
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, UNKNOWN, Kind
@@ -191,13 +192,13 @@ def _rollout(host: Host) -> Iterator[Family]:
 
 
 def _patch(host: Host) -> Iterator[Family]:
-    record = patch_record.read_record(host)
+    record = record_as_of(patch_record.read_record(host), host.time())
     patched_at = record.complete_as_of.any_patch
     overdue_at = None
     if host.exists(PATCH_WATCH):
         from ...system.maintenance import patch_watch
 
-        if watch := patch_watch.FILE.read(host):
+        if watch := watch_as_of(patch_watch.FILE.read(host), host.time()):
             patched_at = watch.patched_at(record)
             overdue_at = watch.overdue_at(record)
     yield Family(

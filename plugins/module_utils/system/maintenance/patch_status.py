@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from . import kept_drain, last_update, patch_watch, pool_notes
+from .future_dates import note_as_of, record_as_of, watch_as_of
 from .kept_drain import KeptDrain
 from .patch_record import AWAITS_REBOOT, PATCHED, PATCHING, REBOOT_BY_HAND, UNPATCHED, PatchRecord, read_record
 from .patch_waits import IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
@@ -57,9 +58,10 @@ class PatchStatus(TypedDict):
 
 def read_patch_status(host: Host) -> PatchStatus:
     """Return the host's patch state. Raises StepFailed."""
-    record = read_record(host)
+    now = host.time()
+    record = record_as_of(read_record(host), now)
     drain = kept_drain.FILE.read(host)
-    watch = patch_watch.FILE.read(host) or patch_watch.PatchWatch(since=0, overdue_days=0)
+    watch = watch_as_of(patch_watch.FILE.read(host), now) or patch_watch.PatchWatch(since=0, overdue_days=0)
     overdue_at = watch.overdue_at(record)
     requests = {record.attempt.request, record.requests.unfinished, drain.request if drain else "", watch.request}
     return {
@@ -67,7 +69,7 @@ def read_patch_status(host: Host) -> PatchStatus:
         "finished_at": record.requests.finished_at or None,
         "patched_at": watch.patched_at(record) or None,
         "overdue_at": overdue_at,
-        "overdue": overdue_at is not None and host.time() >= overdue_at,
+        "overdue": overdue_at is not None and now >= overdue_at,
         "finished": list(record.requests.finished),
         "reboots": list(record.requests.reboots),
         "left_out": list(record.last.left_out),
@@ -84,7 +86,8 @@ def _read_pool_notes(host: Host, overdue_days: int) -> dict[str, PoolNote]:
     """Return this host's notes on its pool. The notes have no limit of their own, so this host's applies."""
     notes = {}
     now = host.time()
-    for name, note in (pool_notes.FILE.read(host) or {}).items():
+    for name, stored in (pool_notes.FILE.read(host) or {}).items():
+        note = note_as_of(stored, now)
         overdue_at = None
         if note.unpatched_since and overdue_days:
             overdue_at = note.unpatched_since + overdue_days * patch_watch.DAY

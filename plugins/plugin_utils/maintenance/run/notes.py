@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from ....module_utils.system.maintenance.future_dates import note_as_of
 from ....module_utils.system.maintenance.pool_notes import SKIP_DATES, Note, merge_notes
 from ...roles.maintenance_settings import DrainOptions, PatchOptions, PoolOptions
-from ..decide.future_dates import note_as_of
 from ..model.blocker import (
     BUDGET_USED_UP,
     DRAIN_ENDED,

@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
+from ....module_utils.system.maintenance.future_dates import record_as_of, watch_as_of
 from ....module_utils.system.maintenance.patch_record import PatchRecord
-from ..decide.future_dates import record_as_of, watch_as_of
 from ..decide.overdue import expected_watch
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts

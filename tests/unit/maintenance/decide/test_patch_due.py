@@ -256,6 +256,11 @@ def test_a_run_with_the_clock_ahead_does_not_end_the_schedule(pool, has_updates)
     pool.patched(**TIMER)
 
     pool.go_to("2027-02-02T10:00")
+    pool["a0"].disk.unix = int(pool.clock.now)
+    before = read_patch_status(pool["a0"].disk)
+    for date in ("patched_at", "finished_at", "overdue_at", "cutoff"):
+        assert before[date] is None
+
     pool.publish("openssl")
     assert pool.patched(**TIMER) == ["a0", "a1"]
     status = read_patch_status(pool["a0"].disk)

@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from ....module_utils.system.maintenance.patch_record import PatchRecord
-from ....module_utils.system.maintenance.patch_watch import PatchWatch
-from ....module_utils.system.maintenance.pool_notes import SKIP_DATES, Note
+if TYPE_CHECKING:
+    from .patch_record import PatchRecord
+    from .patch_watch import PatchWatch
+    from .pool_notes import Note
 
-CLOCK_SKEW = 3600  # seconds by which two controllers may differ
+CLOCK_SKEW = 3600  # seconds by which the clocks of controllers and hosts may differ
 
 
 def record_as_of(record: PatchRecord, now: float) -> PatchRecord:
@@ -25,7 +26,7 @@ def record_as_of(record: PatchRecord, now: float) -> PatchRecord:
 
 def note_as_of(note: Note, now: float) -> Note:
     """Return the note with each future date unknown. `noted_at` stays, because it only orders the copies."""
-    dates = ("unpatched_since", "drain_ended_at", "idle_since", "outage_since", "claimed_at", *SKIP_DATES.values())
+    dates = [name for name in note._fields if name.endswith(("_since", "_at")) and name != "noted_at"]
     known: Note = _forget(note, now, *dates)
     return known
 

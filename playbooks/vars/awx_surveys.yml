@@ -37,7 +37,7 @@ bcd_awx_only_for_programs:
 
 bcd_awx_question_drain:
   question_name: Drain Kubernetes workers
-  question_description: Evict the pods of a worker before its reboot
+  question_description: "Leave this empty to drain. false only cordons, so the reboot ends the pods that remain"
   variable: bcd_reboot_drain
   type: multiplechoice
   required: false
@@ -60,8 +60,8 @@ bcd_awx_question_if_needed:
   choices: "false\ntrue"
 
 bcd_awx_question_request:
-  question_name: Patch and reboot all chosen hosts
-  question_description: "A name such as 2026-12. Each host gets the updates that its inventory asks for, and one reboot"
+  question_name: Reboot all chosen hosts
+  question_description: "A name such as 2026-12. Each host is rebooted once for it. To install updates, launch patch"
   variable: bcd_reboot_request
   type: text
   required: false

@@ -37,7 +37,6 @@ def awx(tmp_path) -> Awx:
     """Four GPU hosts, each with units in the inventory."""
     fleet.make(str(tmp_path), [fleet.Hosts("gpu", PROFILES["h100"], 4)])
     shutil.copytree(CHECKOUT / "docs/awx-project", tmp_path / "project")
-    shutil.rmtree(tmp_path / "project/group_vars")  # this inventory is not synced from the project
     hosts = {tree.name: SimulatedHost(str(tree)) for tree in (tmp_path / "trees").iterdir()}
     shared = {
         "ansible_connection": "sim",

@@ -29,7 +29,7 @@ def launch(tmp_path_factory):
     scratch = tmp_path_factory.mktemp("output")
     sections = {name: section(number) for number, name in enumerate(NAMES)}
     hosts = build(scratch, sections, variables={name: {"bcd_pool": name} for name in NAMES})
-    shutil.copytree(CHECKOUT / "docs/awx-project", scratch / "project", ignore=shutil.ignore_patterns("group_vars"))
+    shutil.copytree(CHECKOUT / "docs/awx-project", scratch / "project")
 
     def run(playbook: str, options: str = "", **variables: str) -> Job:
         job = Awx(scratch, {}, {}).run(playbook, f"-i {hosts.inventory} {options}", **variables)

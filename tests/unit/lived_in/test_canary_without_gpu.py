@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A host without a working GPU passes its patch, but shows nothing about the driver."""
+"""A host without a working GPU passes its patch or rollout, but is no canary."""
 
 from __future__ import annotations
 
@@ -27,9 +27,14 @@ def hosts():
 
 
 @pytest.fixture
-def patch(hosts, monkeypatch, tmp_path):
+def pool(hosts, monkeypatch, tmp_path):
     pool = Pool("desks", hosts, monkeypatch, tmp_path)
     pool.clock.now = hosts["a"].unix
+    return pool
+
+
+@pytest.fixture
+def patch(pool):
     return partial(pool.run, "patch", max_unavailable=3)
 
 
@@ -58,3 +63,26 @@ def test_a_good_driver_reaches_all_and_the_summary_names_the_gpu(hosts, patch):
     assert [host.machine.loaded for host in hosts.values()] == [NEW] * 3
     assert line(run, "GPU test still fails").startswith("GPU test still fails (1): a: ")
     assert "46" in line(run, "GPU test still fails")
+    assert line(run, "Patched and verified") == "Patched and verified (2): b, c"
+    assert line(run, "Patched, but not verified") == "Patched, but not verified (1): a"
+    assert run.stats["proved"] == ["b", "c"]
+
+
+@pytest.mark.parametrize("works", [True, False])
+def test_a_rollouts_second_wave_follows_a_working_gpu(hosts, pool, works):
+    fail_cuda(hosts["a"], "" if works else "46")
+
+    run = pool.run("rollout", section={"sysctl": {"vm.swappiness": 7}}, max_unavailable=3)
+
+    assert run.stats["changed"] == ["a", "b", "c"]
+    done = 1 if works else 2
+    assert any(f"Wave 2 of pool desks: {done} of 3 hosts done" in said for said in run.said)
+
+
+def test_a_rollouts_canary_is_a_host_with_a_gpu(hosts, pool):
+    hosts["a"].machine.cards.clear()
+    hosts["a"].sync()
+
+    run = pool.run("rollout", section={"sysctl": {"vm.swappiness": 7}}, max_unavailable=3)
+
+    assert run.stats["waves"] == [["b"], ["c", "a"]]

@@ -111,6 +111,11 @@ def is_drained_by_others(facts: Facts) -> bool:
     return is_drained or (facts.node or Node()).cordoned_by == "others"
 
 
+def is_parked(facts: Facts, drain: DrainOptions, kinds: WorkKind) -> bool:
+    """Return whether an administrator has drained or cordoned the host, and work of these kinds leaves it alone."""
+    return is_drained_by_others(facts) and read_availability(facts, drain, kinds).is_out_of_reach
+
+
 def _has_own_drain(node: Node, slurm_node: SlurmNode) -> bool:
     if node.cordoned_by == "us":
         return True

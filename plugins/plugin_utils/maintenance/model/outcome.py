@@ -30,11 +30,12 @@ class Outcome(NamedTuple):
     is_partial: bool = False  # the playbook has done its part, and only another run can verify the host
     is_rolled_back: bool = False
     is_patched: bool = False  # so it is no longer overdue
+    is_parked: bool = False  # by an administrator, perhaps during the run
     keeps_drain: bool = False  # for its jobs
     next_run: NextRun | None = None
     condition: Result | None = None  # at its return to service, for the probes before later waves
     verified_versions: str = ""  # the kernel and the driver with which it has passed its patch
-    lacks_gpu: bool = False  # that works, so it has not shown that those versions do
+    lacks_gpu: bool = False  # that works, so it has not shown that those versions, or its change, do
     # For the summary
     remains: str = ""  # describes how much of the change the host has
     waiting_kernel: str = ""  # after a request without a patch

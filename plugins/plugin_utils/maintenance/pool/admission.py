@@ -63,6 +63,7 @@ class Pool:
     earlier: list[str] = field(default_factory=list)  # changed by the interrupted rollout that this run resumes
     control_nodes: list[str] = field(default_factory=list)
     canary_candidates: list[str] = field(default_factory=list)  # the workers of which one precedes those
+    gpu_hosts: list[str] = field(default_factory=list)  # of a rollout, for which no other host is a canary
     is_unattended: bool = False
     # Why it has stopped
     culprit: str = ""
@@ -81,7 +82,7 @@ class Pool:
     expected: str = ""  # of a patch that cannot be predicted
     refused: str = ""  # the failed versions that a host of this run would have got
     trying: dict[str, list[str]] = field(default_factory=dict)  # by canary: the predicted and the installed versions
-    without_gpu: list[str] = field(default_factory=list)  # the patched hosts that have proved nothing
+    without_gpu: list[str] = field(default_factory=list)  # the hosts that have passed, and proved nothing
     failed_outside: list[str] = field(default_factory=list)  # the hosts outside the run with a failed patch
     ignored: list[str] = field(default_factory=list)  # the hosts whose failed work may fail again without a stop
     only_patched: list[str] = field(default_factory=list)  # the hosts that await a patch, and need no recovery
@@ -252,12 +253,16 @@ class Pool:
     def _record_versions(self, host: str, outcome: Outcome) -> None:
         tried = self.trying.pop(host, [])
         if outcome.verified_versions and outcome.blocker is None:
-            if outcome.lacks_gpu:
-                self.without_gpu.append(host)
-            else:
+            if not outcome.lacks_gpu:
                 self.verified_versions = sorted({*self.verified_versions, *tried, outcome.verified_versions})
             self.failed_versions.get(outcome.verified_versions, {}).pop(host, None)
             self.expected = outcome.verified_versions
+
+    def _precedes_gpu_canary(self, host: str) -> bool:
+        """Return whether the host has no GPU, and the first host that has one is still to come."""
+        proven = set(self.passed()).difference(self.without_gpu)
+        is_awaited = proven.isdisjoint(self.gpu_hosts) and any(name not in self.ended for name in self.gpu_hosts)
+        return is_awaited and host not in self.gpu_hosts
 
     def stop(self, host: str, cause: Blocker) -> None:
         """Let no further host begin. The first cause stays."""
@@ -279,6 +284,8 @@ class Pool:
         self.active = [name for name in self.active if name != host]
         self.unprobed += self.probing.pop(host, [])
         self.ended[host] = _ending(outcome)
+        if outcome.blocker is None and (outcome.lacks_gpu or self._precedes_gpu_canary(host)):
+            self.without_gpu.append(host)
         self._record_versions(host, outcome)
         if outcome.is_unavailable:  # its own line has the reason
             self.unavailable[host] = "unfinished" if outcome.is_partial else "out of service"

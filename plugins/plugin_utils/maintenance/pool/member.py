@@ -33,6 +33,7 @@ class Member(NamedTuple):
     awaits_patch_reboot: bool = False  # so it follows a failed canary, which has had that reboot
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work tests little, so it is a poor canary
+    tests_gpu: bool = False  # its rollout shows whether a GPU works with the change
     goes_last: bool = False  # its update may replace the programs that run the playbook
     is_sick: bool = False  # a GPU needs a reset or a reboot
     has_jobs: bool = False  # its drain may take hours

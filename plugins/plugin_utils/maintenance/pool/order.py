@@ -33,6 +33,7 @@ class Rank(NamedTuple):
     tier: Tier
     has_foreign_drain: bool
     is_harmless: bool
+    tests_no_gpu: bool
     can_wait: bool
     waiting_since: int
     last_request: str  # for the records of release 1.3.0, which have no date
@@ -87,6 +88,7 @@ def _by_rank(members: list[Member], canaries: list[str]) -> list[str]:
             tier=_tier(member, is_requeued=is_requeued),
             has_foreign_drain=member.has_foreign_drain,
             is_harmless=member.is_harmless,
+            tests_no_gpu=not member.tests_gpu,
             can_wait=not member.is_sick or member.has_ended_drain,
             waiting_since=since[member.host],
             last_request=member.last_request,

@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from ....module_utils.system.maintenance.patch_waits import TAKEN_OUT
 from ....module_utils.system.maintenance.state import NextRun
 from ....module_utils.system.maintenance.updates import describe_left_out, intended, missing
 from ..decide.skips import SkipPolicy
@@ -104,7 +103,7 @@ class RunSummary:
     @cached_property
     def parked(self) -> set[str]:
         """The hosts that an administrator has drained or cordoned, before the run or during it."""
-        during_run = [host for host, it in self.skipped.items() if it.code == TAKEN_OUT and host in self.outcomes]
+        during_run = [host for host, outcome in self.outcomes.items() if outcome.is_parked]
         return {*self.plan_summary.parked, *during_run}
 
     @cached_property
@@ -161,7 +160,7 @@ class RunSummary:
             "rollout": {"changed": self.changed, "rolled_back": self.rolled_back},
             "reboot": {
                 "rebooted": self.changed,
-                "proved": self.verified,
+                "proved": [host for host in self.verified if not self.outcomes[host].gpu_failures],
                 "overdue": self.overdue,
                 "not_patched": self.not_patched,
             },

@@ -63,12 +63,14 @@ def _describe_changes(summary: RunSummary) -> list[Paragraph]:
     verb = PAST_TENSE[summary.plan.playbook]
     done = summary.changed if summary.plan.playbook == REBOOT else summary.verified
     patched = [host for host in done if summary.plan.is_patch and summary.outcomes[host].is_patched]
-    groups = {
-        "Patched and verified": patched,
-        f"{verb.capitalize()} and verified": [host for host in done if host not in patched],
-        "Verified without another reboot": [host for host in summary.verified if host not in done],
-        "Rolled back": summary.rolled_back,
-    }
+    faulty = {host for host in summary.verified if summary.outcomes[host].gpu_failures}
+    groups = {}
+    for work, hosts in {"Patched": patched, verb.capitalize(): [host for host in done if host not in patched]}.items():
+        groups[f"{work} and verified"] = [host for host in hosts if host not in faulty]
+        groups[f"{work}, but not verified"] = [host for host in hosts if host in faulty]
+    named = {*done, *faulty}
+    groups["Verified without another reboot"] = [host for host in summary.verified if host not in named]
+    groups["Rolled back"] = summary.rolled_back
     return [Paragraph(f"{label} ({len(hosts)}): {first_names(hosts)}") for label, hosts in groups.items() if hosts]
 
 

@@ -18,6 +18,7 @@ from ...sentences import sentences
 from ..decide.overdue import describe_long_skip
 from ..model.blocker import BUDGET_USED_UP, CANARY_FAILED, WINDOW_CLOSED, Blocker, Effect
 from ..model.options import ONE_OFF
+from ..model.outcome import WORK
 from ..pool.admission import Pool
 from ..pool.canaries import canary_dates
 from ..pool.control_nodes import protect_control_nodes
@@ -321,6 +322,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], 
         releasable=planned.releasable,
         reserved=planned.reserved,
         control_nodes=[host for host in canary_states if host in plan.control_nodes],
+        gpu_hosts=[it.member.host for it in entries if it.member.tests_gpu and operations.get(it.member.host) == WORK],
         canary_candidates=planned.canary_candidates,
         lease_hosts=[] if name in plan.taken else _lease_hosts(list(operations), entries, replicas),
         earlier=_returned_by_unfinished_runs(entries),

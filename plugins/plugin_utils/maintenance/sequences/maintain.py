@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance.updates import describe_changes
 from ...sentences import sentences
+from ..decide.availability import is_parked
 from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
@@ -86,6 +87,7 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
                 update_watch(context.host, facts, context.options, outcome.blocker)
             unrecorded = outcome.blocker.remedy.first_run if outcome.blocker else outcome.next_run
             outcome = outcome._replace(next_run=unrecorded or next_run_after(context.options.playbook, facts))
+            outcome = outcome._replace(is_parked=is_parked(facts, context.options.drain, context.work.kinds))
         else:  # the blocker may come from the loss of the host
             outcome = outcome._replace(is_unavailable=True)
     for updates in context.installed:

@@ -146,7 +146,8 @@ def finish_change(context: Context, phase: str) -> Outcome:
         raise_blocker(returned.failure)
         # Last, so that a killed run's successor repeats the return.
         record_phase(context, phase, condition=returned.condition)
-    return Outcome(is_unavailable=returned.stays_out, condition=returned.condition)
+    lacks_gpu = context.gpu_test.has_no_working_gpu
+    return Outcome(is_unavailable=returned.stays_out, condition=returned.condition, lacks_gpu=lacks_gpu)
 
 
 def _finish_with_reboots(context: Context, first: Applied) -> Applied:

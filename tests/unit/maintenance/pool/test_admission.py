@@ -135,3 +135,12 @@ def test_a_canary_above_the_budget_still_passes_as_a_whole_wave():
     pool = pools_of(20)[0]
     pool.end(admitted(pool)[0], Outcome(), 0)
     assert admitted(pool) == []
+
+
+def test_a_host_without_a_gpu_that_goes_first_is_no_canary_for_those_with_one():
+    with_gpu = {f"a{number:02d}": {"tests_gpu": True} for number in range(1, 50)}
+    pool = pools_of(a00={"unavailable": "drained by an earlier run"}, **with_gpu)[0]
+
+    for wave in (["a00"], ["a01"], ["a02", "a03"]):
+        assert admitted(pool) == wave
+        pool.end(wave[0], Outcome(), 0)

@@ -93,7 +93,7 @@ def test_a_job_without_a_gpu_blocks_the_reboot_and_an_unknown_program_starts_ove
     start(host, "web", "none", "exec httpd -f -p 8000")
     start(host, "backup", "none", "sleep 9999", "--label=bcd.dev/workload=job")
 
-    assert "declared jobs: container backup" in maintain(host, "reboot", rc=2, bcd_reboot_request="jobs").messages
+    assert "these jobs: container backup" in maintain(host, "reboot", rc=2, bcd_reboot_request="jobs").messages
     assert "sleep" in host.run("docker top backup").stdout
 
     host.run("docker stop backup")

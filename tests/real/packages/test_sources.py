@@ -199,7 +199,7 @@ def test_a_rollout_tries_a_new_source_and_takes_it_out_again(host, manager):
         administer(host, "zypper --non-interactive install dkms")
     with pytest.raises(StepFailed, match="No repository"):
         require_target(from_mirror(manager, version="580.1.2"), host, StateFiles(host))
-    assert require_target(from_mirror(manager, branch="580"), host, StateFiles(host)) == NEWER
+    assert require_target(from_mirror(manager, branch="580"), host, StateFiles(host)).version == NEWER
     assert not any(map(host.text, MANAGED_FILES))
     assert not driver_versions(manager.installed())
 

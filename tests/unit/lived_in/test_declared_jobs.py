@@ -146,5 +146,5 @@ def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels,
 def test_a_users_own_service_can_be_a_declared_job(host, site):
     host.spawn("restic", cgroup="/user.slice/user-1000.slice/user@1000.service/app.slice/backup.service")
     run = patch(site)(jobs="backup")
-    assert "would end declared jobs: service backup.service" in run.summary
+    assert "would end these jobs: service backup.service" in run.summary
     assert "restic" in host.pids

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Under the playbook patch, a virtual machine is a job, or else a declared server that must run again."""
+"""A virtual machine is a job, or else a declared server that must run again."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import pytest
 
 from tests.unit.fakes.tenants import address, end_process, start_guest
 from tests.unit.lived_in.host import NAME
-from tests.unit.lived_in.maintenance import snapshot
+from tests.unit.lived_in.maintenance import driver_change, snapshot
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.steering import after
 from tests.unit.lived_in.workloads import line
@@ -54,16 +54,16 @@ def test_a_guest_keeps_its_host_up_until_it_has_the_printed_declaration(host, pa
     run = patch()
 
     assert run.stats["reasons"] == {NAME: "JobsRunning"}
-    assert not run.has_failed
+    assert run.has_failed
     assert snapshot(host) == before
     assert_patched(patch(bcd_maintenance_servers=printed_servers(run)))
 
 
-def test_the_declaration_covers_a_guest_with_a_gpu_but_not_under_reboot(host, site, patch):
+def test_the_declaration_covers_a_guest_with_a_gpu_but_not_under_a_rollout(host, site, patch):
     start(host, pci=address(host.machine.cards[-1]))
     assert printed_servers(patch(check=True)) == ["router"]
     assert patch(ignore_declared_jobs=True).stats["reasons"] == {NAME: "DevicesHeld"}
-    assert site.run("reboot", if_needed=True, **DECLARED).stats["reasons"] == {NAME: "DevicesHeld"}
+    assert driver_change(site)(**DECLARED).stats["reasons"] == {NAME: "DevicesHeld"}
     assert_patched(patch(**DECLARED))
 
 

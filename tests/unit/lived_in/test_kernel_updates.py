@@ -22,7 +22,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed
+from tests.unit.fakes.tenants import end_process, start_guest
 from tests.unit.lived_in.administrator import printed
+from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.slurm_node import SlurmNode
 from tests.unit.lived_in.steering import WAITS, kernel_locks, update_both
@@ -319,7 +321,13 @@ def test_a_rollout_takes_the_waiting_kernel_along_when_asked(host, admin, site):
     assert "allowNewKernel" in site.run("rollout", section={"nvidia-driver": settings}).printed
     assert host.kernels.installed == [RELEASE]
 
-    assert_done(site.run("rollout", section={"nvidia-driver": {**settings, "allowNewKernel": True}}))
+    section = {"nvidia-driver": {**settings, "allowNewKernel": True}}
+    start_guest(host, 90000, "build", "")
+    assert "would end these virtual machines" in site.run("rollout", section=section).stats["left_out"][NAME]
+    assert host.kernels.installed == [RELEASE]
+    end_process(host, 90000)
+
+    assert_done(site.run("rollout", section=section))
     assert host.kernels.running == NEW_KERNEL
     assert host.faults() == []
     assert kernel_locks(host) == {name.replace("580", "595") for name in KERNEL_LOCKS}

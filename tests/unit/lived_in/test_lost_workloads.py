@@ -211,7 +211,7 @@ def test_a_training_run_that_starts_over_is_named(host, site, place):
     else:
         add(host, f"/system.slice/{name}", "python3 train.py")
     lost = f": python3 train.py in {place}, whose unsaved progress is lost."
-    job = patch(site)
+    job = patch(site, ignore_declared_jobs=True)
     assert line(job(check=True), "Will not come back after a reboot").endswith(lost)
     assert line(job(), "Did not come back").endswith(lost)
 
@@ -221,7 +221,7 @@ def test_a_guest_without_a_gpu_is_named_unless_it_starts_again(host, site):
     for pid, name in enumerate(("build", "router"), 90000):
         start_guest(host, pid, name, "")
     host.put("/etc/libvirt/qemu/autostart/router.xml", "")
-    job = patch(site)
+    job = patch(site, ignore_declared_jobs=True)
     assert ": virtual machine build, for which" in line(job(check=True), "Will not come back after a reboot")
     run = job(hook=after("reboot", lambda: end_process(host, 90000)))
     assert line(run, "Did not come back").endswith(": virtual machine build.")

@@ -175,7 +175,7 @@ def test_an_enabled_service_is_paused_only_if_it_serves(host, site, job, script,
 def test_a_training_run_without_a_gpu_is_named_and_does_not_start_over(host, site):
     host.run_container("train", "python3", "", "")
     run_python(host, "train.py")
-    job = patch(site)
+    job = patch(site, ignore_declared_jobs=True)
     assert "because it runs the job python3 train.py" in line(job(check=True), "Will not come back after a reboot")
     assert "container train" in line(job(), "Did not come back")
 

@@ -104,12 +104,12 @@ def test_a_reboot_names_the_work_that_has_no_gpu(host, site):
     add(host, LOGIN, "rsync -a a b", add(host, LOGIN, "-bash"))
     add(host, LOGIN, "docker compose logs -f")
     service = "/system.slice/jupyter.service"
-    add(host, service, KERNEL, add(host, service, LAB))
+    add(host, service, LAB)
     add(host, service, "wget store/a", session=4711, started=HOUR)  # by nohup
     host.links["/proc/self"] = str(add(host, LOGIN.replace("-7", "-8"), "python3 AnsiballZ.py"))
     lost = (
-        ": pg_dump in container bench, python3 ipykernel_launcher in service jupyter.service, rsync in a login of "
-        "user 1000, wget in service jupyter.service, which someone started by hand."
+        ": pg_dump in container bench, rsync in a login of user 1000, wget in service jupyter.service, "
+        "which someone started by hand."
     )
     assert "nothing is left to do" in driver_change(site)().summary  # it only reloads
     job = patch(site)
@@ -126,7 +126,8 @@ def test_a_run_says_if_it_cannot_read_the_users_programs(host, site, monkeypatch
         return read(path)
 
     monkeypatch.setattr(host, "read", deny_children)
-    job = patch(site)
+    assert "Cannot tell whether a job runs" in line(patch(site)(), "Skipped")
+    job = patch(site, ignore_declared_jobs=True)
     preview = job(check=True)
     assert "cannot be listed" in line(preview, "Will not come back")
     assert "cannot be listed" in line(preview, "Will not come back after a reboot")

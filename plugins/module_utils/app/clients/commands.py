@@ -68,8 +68,10 @@ def is_server(command: str) -> bool:
 
 
 def is_training(command: str) -> bool:
-    """Return whether the command looks like a training run, and does not merely have its script open."""
-    return bool(TRAINING.search(command)) and not EDITOR.match(command)
+    """Return whether the command looks like a training run, and does not merely show its script or bear its name."""
+    if not TRAINING.search(command):
+        return False
+    return not any(pattern.match(command) for pattern in (EDITOR, VIEWER, HELPER, NOTEBOOK_PART))
 
 
 def is_session(command: str) -> bool:

@@ -32,6 +32,7 @@ from .commands import (
     WRAPPER,
     is_server,
     is_session,
+    is_training,
 )
 from .model import Process, gpu_work, has_gpu, read_status
 from .trees import ContainerTree, Tree
@@ -90,9 +91,7 @@ def find_service_job(host: Host, members: Sequence[Process], declared: str) -> s
 def _find_declared_job(tree: Tree, declared: str) -> str:
     if declared == JOB:
         return describe_main(tree)
-    kernels = [process for process in tree.members if KERNEL.match(tree.command(process))]
-    busy_kernels = [kernel for kernel in kernels if kernel.uses_cuda or not _is_idle(tree, kernel)]
-    return _describe_first(tree, [*started_by_hand(tree), *busy_kernels, *training_runs(tree, SERVER)])
+    return _describe_first(tree, [*started_by_hand(tree), *running_cells(tree), *training_runs(tree, SERVER)])
 
 
 def describe_main(tree: Tree) -> str:
@@ -120,7 +119,13 @@ def training_runs(tree: Tree, declared: str = "") -> list[Process]:
     if declared == SERVER:
         own_words = {word for command in _own_commands(tree) for word in _training_words(command)}
         return [process for process in tree.members if _trains_in_server(tree, process, own_words)]
-    return [process for process in tree.members if TRAINING.search(tree.command(process))]
+    return [process for process in tree.members if is_training(tree.command(process))]
+
+
+def running_cells(tree: Tree) -> list[Process]:
+    """Return the notebooks' kernels that run a cell, or have data on a GPU."""
+    kernels = [process for process in tree.members if KERNEL.match(tree.command(process))]
+    return [kernel for kernel in kernels if kernel.uses_cuda or not _is_idle(tree, kernel)]
 
 
 def _own_commands(tree: Tree) -> list[str]:
@@ -139,6 +144,8 @@ def _own_commands(tree: Tree) -> list[str]:
 
 def _training_words(command: str) -> set[str]:
     """Return the launchers and scripts in a command that suggest training. Servers run on Ray too."""
+    if not is_training(command):
+        return set()
     return {word.rpartition("/")[2] for word in command.split("\0") if TRAINING.search(f"\0{word}")} - {"raylet"}
 
 

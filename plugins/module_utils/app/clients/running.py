@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The running work that a reboot without a drain would end. Jobs are recognized as the playbook patch does."""
+"""The running work that a reboot without a drain would end. Jobs are recognized as in maintenance."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from ...nvidia.driver import DRIVER
 from ...system.kubernetes import probe as kubernetes
 from ...system.kubernetes.kubelet import find_kubelet, pod_cgroups
 from ...system.kubernetes.node import jobs, with_declarations
-from ...system.maintenance.paused import BY_HAND, CONTAINER, INTERRUPTED, Client, Work
+from ...system.maintenance.paused import CONTAINER, Client, Work
 from ...system.slurm import daemon as slurm_daemon
 from ...system.slurm import probe as slurm
 from ...tenants.account import read_tenants
@@ -22,7 +22,6 @@ from ...tenants.model import HOLDS, Kind, Tenant
 from ...tenants.qemu import running_domains
 from ...tenants.waivers import Waivers
 from . import containers, services
-from .commands import KERNEL, is_training
 from .declarations import Declarations
 from .jobs import ENDLESS
 from .model import Selection, read_processes
@@ -105,16 +104,8 @@ class _Search:
     def _programs(self) -> Iterator[str]:
         """Yield the declared jobs, the training runs and the running notebook cells, with or without a GPU."""
         for work in self._work:
-            is_job = work.declared_job or work.why == INTERRUPTED or self._trains_or_runs_cell(work)
-            if is_job and self._is_new(work.pids):
+            if work.job and self._is_new(work.pids):
                 yield work.name
-
-    def _trains_or_runs_cell(self, work: Work) -> bool:
-        """A program that a user has started is among the work only while it is not idle."""
-        if work.why != BY_HAND or work.outlasts_pause:
-            return False
-        commands = (self.host.read(f"/proc/{pid}/cmdline") or "" for pid in work.pids)
-        return any(is_training(command) or KERNEL.match(command) for command in commands)
 
     @cached_property
     def _clients(self) -> list[Client]:

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The work that a restart would lose: what users have started by hand, training runs, and virtual machines."""
+"""The work that a restart would lose: what users have started by hand, jobs, and virtual machines."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ from ...tenants.origins import LAUNCHERS
 from ...tenants.qemu import running_domains
 from .containers import declared_containers, members_of, running_containers
 from .declarations import Declarations
-from .jobs import started_by_hand, training_runs
+from .jobs import running_cells, started_by_hand, training_runs
 from .model import Process, read_processes
 from .services import AUTOMATIC, is_started_by_hand
 from .trees import ContainerTree, LoginTree, Tree
 
-UNDRAINED_LAUNCHERS = re.compile(r"(crond?|atd)\.")
+SLURM_CGROUP = re.compile(r"/slurm(d\.service|stepd\.scope)?\b")
 USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
 SESSIONS = "/run/systemd/sessions"
 
 
 def find_work(host: Host, declarations: Declarations) -> list[Work]:
     """Return that work, outside the schedulers, which a drain empties. Raises BcdError."""
-    processes = [process for process in read_processes(host) if not process.pod]
+    processes = [process for process in read_processes(host) if not _is_scheduled(host, process)]
     found = []
     running = running_containers(host)
     declared = declared_containers(host, running, processes, declarations)
@@ -53,18 +53,43 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
         else:
             programs = _work_in_service(name, Tree(host, members), declarations)
             found += _as_declared_job(f"service {name}", programs) if declarations.singles_out_job(name) else programs
-    alone = {process.pid for process in processes if not (process.service or process.login)}
-    for guest in find_guests(host):
-        if guest.pid in alone and not _has_autostart(host, guest.name):
-            found.append(Work(f"virtual machine {guest.name}", [guest.pid], outlasts_pause=True, why=NO_AUTOSTART))
-    return found + _users_services(host, processes, declarations)
+    servers = {container.id[:12] for container in running if declared[container.id] == SERVER}
+    found += _work_of_guests(host, [process for process in processes if process.container not in servers])
+    found += _users_services(host, processes, declarations)
+    known = {container.id[:12] for container in running}
+    for place, members in _other_places(host, processes, known).items():
+        found += _own_jobs(place, Tree(host, members))
+    return found
+
+
+def _is_scheduled(host: Host, process: Process) -> bool:
+    return bool(process.pod or SLURM_CGROUP.search(host.read(f"/proc/{process.pid}/cgroup") or ""))
+
+
+def _work_of_guests(host: Host, processes: Sequence[Process]) -> list[Work]:
+    """Return the guests that `find_guests` leaves out, as jobs, and those of the others that no boot starts."""
+    names = {domain.pid: domain.names[0] for domain in running_domains(host)}
+    found = []
+    for process in processes:
+        if process.pid not in names:
+            continue
+        name = f"virtual machine {names[process.pid]}"
+        if not _is_own_guest(process):
+            found.append(Work(name, [process.pid], why=INTERRUPTED, job=name, may_be_server=bool(process.container)))
+        elif not (process.service or process.login or _has_autostart(host, names[process.pid])):
+            found.append(Work(name, [process.pid], outlasts_pause=True, why=NO_AUTOSTART))
+    return found
+
+
+def _is_own_guest(process: Process) -> bool:
+    return not (process.container or LAUNCHERS.match(process.service))
 
 
 def find_guests(host: Host) -> list[Guest]:
-    """Return the virtual machines that are no part of a pod, a container or a service that launches jobs."""
+    """Return the virtual machines outside schedulers, containers and the services that launch jobs."""
     domains = running_domains(host)
     processes = read_processes(host) if domains else []
-    pids = {it.pid for it in processes if not (it.pod or it.container or LAUNCHERS.match(it.service))}
+    pids = {it.pid for it in processes if _is_own_guest(it) and not _is_scheduled(host, it)}
     names = {domain.pid: domain.names[0] for domain in domains if domain.pid in pids}
     return [
         Guest(name, pid, lacks_autostart=host.exists(f"{DOMAINS}/{name}.xml") and not _has_autostart(host, name))
@@ -77,7 +102,7 @@ def _has_autostart(host: Host, guest: str) -> bool:
 
 
 def _as_declared_job(place: str, programs: Sequence[Work]) -> list[Work]:
-    return [program._replace(declared_job=place) for program in programs]
+    return [program._replace(job=place, may_be_server=False, is_declared=True) for program in programs]
 
 
 def _work_in_login(name: str, tree: Tree) -> list[Work]:
@@ -112,7 +137,7 @@ def _users_services(host: Host, processes: Sequence[Process], declarations: Decl
 def _work_in_service(name: str, tree: Tree, declarations: Declarations) -> list[Work]:
     place = f"service {name}"
     if LAUNCHERS.match(name):
-        return _programs(place, tree, training_runs(tree), INTERRUPTED) if UNDRAINED_LAUNCHERS.match(name) else []
+        return _own_jobs(place, tree)
     found = _work_in(place, tree, declarations.of_service(name))
     if is_started_by_hand(tree.host, name):
         why = NOT_ENABLED if declarations.of_named_servers().of_service(name) == SERVER else BY_HAND
@@ -121,17 +146,49 @@ def _work_in_service(name: str, tree: Tree, declarations: Declarations) -> list[
 
 
 def _work_in(place: str, tree: Tree, declared: str = "") -> list[Work]:
-    own_training = {process for process in training_runs(tree, declared) if not tree.is_by_hand(process)}
-    by_hand = _programs(place, tree, set(started_by_hand(tree)), BY_HAND)
-    return [*by_hand, *_programs(place, tree, own_training, INTERRUPTED)]
+    jobs = _job_processes(tree, SERVER if declared == SERVER else "")  # the caller marks a declared job
+    own = {process for process in (tree.members if declared == JOB else jobs) if not tree.is_by_hand(process)}
+    by_hand = _programs(place, tree, set(started_by_hand(tree)), BY_HAND, jobs)
+    started = _programs(place, tree, own, INTERRUPTED, jobs)
+    return [*by_hand, *(program._replace(may_be_server=not declared) for program in started)]
 
 
-def _programs(place: str, tree: Tree, working: Collection[Process], why: str) -> list[Work]:
-    programs: dict[Process, list[int]] = {}
+def _own_jobs(place: str, tree: Tree) -> list[Work]:
+    """Return the jobs in a place that cannot be declared a server."""
+    jobs = _job_processes(tree)
+    return _programs(place, tree, jobs, INTERRUPTED, jobs)
+
+
+def _job_processes(tree: Tree, declared: str = "") -> set[Process]:
+    """Return the training runs and the running notebook cells, with their children."""
+    jobs = {*training_runs(tree, declared), *running_cells(tree)}
+    return {process for process in tree.members if jobs and not jobs.isdisjoint(tree.line(process))}
+
+
+def _programs(place: str, tree: Tree, working: Collection[Process], why: str, jobs: Collection[Process]) -> list[Work]:
+    """Group the working processes by their oldest ancestor. A group with one of `jobs` is a job."""
+    programs: dict[Process, list[Process]] = {}
     for process in sorted(working):
         oldest = [parent for parent in tree.line(process) if parent in working][-1]
-        programs.setdefault(oldest, []).append(process.pid)
-    return [Work(f"{tree.describe(program)} in {place}", pids, why=why) for program, pids in programs.items()]
+        programs.setdefault(oldest, []).append(process)
+    found = []
+    for program, members in programs.items():
+        name = f"{tree.describe(program)} in {place}"
+        job = next((f"{tree.describe(member)} in {place}" for member in members if member in jobs), "")
+        found.append(Work(name, [member.pid for member in members], why=why, job=job))
+    return found
+
+
+def _other_places(host: Host, processes: Sequence[Process], known: Collection[str]) -> dict[str, list[Process]]:
+    """Group the processes of other containers than the `known` ones, such as a user's, and those of scopes."""
+    groups: dict[str, list[Process]] = {}
+    for process in processes:
+        if process.container:
+            if process.container not in known:
+                groups.setdefault(f"container {process.container}", []).append(process)
+        elif not (process.service or process.login or process.user_service):
+            groups.setdefault("the host", []).append(process)
+    return groups
 
 
 def _logins_and_services(host: Host, processes: Sequence[Process]) -> dict[str, list[Process]]:

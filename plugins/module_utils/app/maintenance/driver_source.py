@@ -187,8 +187,15 @@ def require_source(driver: Mapping[str, Any], host: Host, records: StateFiles) -
     return _choice_of(outcome)
 
 
-def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> str:
-    """Return the version that the nvidia-driver unit would install for these wire settings, or "" if not known yet.
+class Offer(NamedTuple):
+    """The driver that the nvidia-driver unit would install."""
+
+    version: str  # "" if it is not known yet
+    needs_new_kernel: bool = False
+
+
+def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> Offer:
+    """Return the driver for these wire settings.
 
     Raise StepFailed if the sources lack it, or a companion that the host needs. Check mode raises that only for a fresh
     index. A real run refreshes the index, and has the settings' repository in place only while it checks.
@@ -211,7 +218,7 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
             need = require_space(host.ask, manager, outcome.extra_results["transaction"])
             space = need._asdict() if need.folders else None
             download(host, owner, commands, f"driver {version}", driver=dict(settings), space=space)
-    return version
+    return Offer(version, needs_new_kernel=bool(outcome.extra_results.get("new_kernel")))
 
 
 def _probe_for_downloads(host: Host, settings: Settings, history: History) -> driver_state.State:
@@ -243,6 +250,7 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
     elif installation and not installation.foreign:  # which the unit's own plan refuses
         choice = plan_choice(builder, target, installation._replace(companions=observed.companions), history)
         builder.add_result("version", choice.version if choice else "")
+        builder.add_result("new_kernel", choice.new_kernel if choice else "")
         if downloads and choice and not builder.plan().steps:
             plan_downloads(builder, target, choice, observed, history)
     return builder.plan()

@@ -120,10 +120,10 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
 
     with open_host(check_mode=not downloads, what="rollout") as (opened, records):
         merged = merged_settings({NVIDIA_DRIVER: settings}, opened, records)
-        version = require_target(merged[NVIDIA_DRIVER], opened, records)
+        offer = require_target(merged[NVIDIA_DRIVER], opened, records)
     downloaded = live_downloads(host)
     return {
-        "version": version,
+        **offer._asdict(),
         "space": downloaded.space if downloaded else None,
         "static_cdi_specs": static_cdi_specs(host),
         "manages_cdi_spec": asks_for_cdi(records.applied()) and asks_for_cdi(records.accepted_units()),

@@ -112,7 +112,9 @@ class Work(NamedTuple):
     outlasts_pause: bool = False  # only a reboot loses it
     why: str = BY_HAND
     is_in_login: bool = False
-    declared_job: str = ""  # the one that it is a part of: "container backup"
+    job: str = ""  # the one that it is or is a part of, and that no reboot may end: "container backup"
+    may_be_server: bool = False  # its `job` is only a guess, which a declaration would overrule
+    is_declared: bool = False
 
 
 class Guest(NamedTuple):

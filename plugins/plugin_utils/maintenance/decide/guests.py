@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The virtual machines of a host under the playbook patch: each is a job, unless the site declares it a server."""
+"""The virtual machines of a host: each is a job, unless the site declares it a server."""
 
 from __future__ import annotations
 
@@ -20,10 +20,9 @@ def is_server(guest: str, options: Options) -> bool:
 
 
 def lost_servers(facts: Facts, options: Options) -> list[Loss]:
-    """Return the declared guests that ran before a patch and do not now, whichever playbook verifies it."""
+    """Return the declared guests that ran before the host's reboot, and do not now."""
     baseline = baseline_of(facts)
-    is_patch = options.cutoff or facts.stored.patch.attempt.is_of_patch_playbook
-    if not (is_patch and baseline and "workloads" in baseline):
+    if not (facts.maintenance.has_rebooted and baseline and "workloads" in baseline):
         return []
     running = {guest.name for guest in facts.users.guests}
     lost = [name for name in baseline["workloads"]["guests"] if is_server(name, options) and name not in running]

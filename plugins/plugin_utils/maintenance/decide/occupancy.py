@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.formats.text import join_first
@@ -70,6 +71,11 @@ class Occupancy:
             return Waivers.CORDON
         return Waivers.NONE
 
+    @cached_property
+    def awaits_slurm_jobs(self) -> bool:
+        """Whether the drain waits for Slurm jobs, which may own any program."""
+        return self.options.drain.slurm and any(map(_is_slurm_job, self.tenants))
+
     def is_permanent(self, tenant: Tenant) -> bool:
         """Return whether the tenant comes back when it ends, as does a container that a service runs."""
         client = self.pause.client_of(tenant)
@@ -89,21 +95,19 @@ class Occupancy:
         jobs = self._awaited_jobs()
         busy = [device for job in jobs for device in job.devices or ()]
         pids = {job.pid for job in jobs if job.pid}
-        has_slurm_jobs = self.options.drain.slurm and any(map(_is_slurm_job, self.tenants))
 
         lasting = []
         for tenant in self.pause.remaining(tenants):
             if tenant.unreadable or tenant.pid in pids or tenant.program == SMI:
                 continue
-            may_belong_to_job = tenant.pod or has_slurm_jobs or tenant.has_any(busy)
+            may_belong_to_job = tenant.pod or self.awaits_slurm_jobs or tenant.has_any(busy)
             if self.is_permanent(tenant) or (tenant.kind in IDLE_KINDS and not may_belong_to_job):
                 lasting.append(tenant)
         return lasting
 
     def driver_users(self) -> list[Tenant]:
         """Return the tenants that will keep the driver from being unloaded."""
-        tenants = [tenant for tenant in self.tenants if not is_stopped_by_units(tenant)]
-        return self.outlasting(blockers(tenants, Action.UNLOAD_DRIVER))
+        return self.outlasting(using_driver(self.tenants))
 
     def why_driver_reboots(self) -> str:
         """Return why a new driver is known to need a reboot, or ""."""
@@ -117,21 +121,20 @@ class Occupancy:
         names = sorted({user.program or user.name for user in self.driver_users()})  # no PIDs, so that hosts share it
         return f"the driver stays in use by {join_first(names, MAX_WORKLOADS)}" if names else ""
 
-    def declared_jobs(self) -> dict[str, set[int]]:
-        """Return the PIDs of each declared job that no reboot may end. The site may have named one for the pause."""
+    def jobs(self) -> dict[str, set[int]]:
+        """Return the PIDs of each job and guest that no reboot may end. The site may have named one for the pause."""
         if not self.options.workloads.protects_declared_jobs:
             return {}
         paused = {pid for client in self.pause.pausing for pid in client.pids}
         jobs = {f"virtual machine {guest.name}": {guest.pid} for guest in self.guests(servers=False)}
         for program in self.facts.users.work:
-            if program.declared_job and paused.isdisjoint(program.pids):
-                jobs.setdefault(program.declared_job, set()).update(program.pids)
+            if program.job and paused.isdisjoint(program.pids):
+                jobs.setdefault(program.job, set()).update(program.pids)
         return jobs
 
     def guests(self, *, servers: bool) -> list[Guest]:
-        """Return the guests that are servers, or else those that are jobs. Only the playbook patch has either."""
-        running = self.facts.users.guests if self.options.cutoff else ()
-        return [guest for guest in running if is_server(guest.name, self.options) == servers]
+        """Return the guests that are servers, or else those that are jobs."""
+        return [guest for guest in self.facts.users.guests if is_server(guest.name, self.options) == servers]
 
     def _awaited_jobs(self) -> list[Tenant]:
         """Return the local jobs that may end during a drain."""
@@ -143,6 +146,11 @@ class Occupancy:
 def is_stopped_by_units(tenant: Tenant) -> bool:
     """Return whether this is one of NVIDIA's daemons, which a reset or a reload stops itself where it has to."""
     return tenant.service == mps.SERVICE or is_among(tenant.program, programs_of(Role.DAEMON, Role.FABRIC))
+
+
+def using_driver(tenants: Iterable[Tenant]) -> Sequence[Tenant]:
+    """Return the tenants that keep the driver from being unloaded now."""
+    return blockers([tenant for tenant in tenants if not is_stopped_by_units(tenant)], Action.UNLOAD_DRIVER)
 
 
 def local_jobs(tenants: Iterable[Tenant]) -> tuple[Tenant, ...]:

@@ -152,8 +152,8 @@ def _servers_line(names: Sequence[str], options: Options) -> str:
 
 
 def advise_ending_jobs(options: Options) -> str:
-    """Name the override for declared jobs. No printed command includes it."""
-    return f"To end declared jobs instead, add the extra variable {options.variable('ignore_declared_jobs')}=true."
+    """Name the override for jobs and guests. No printed command includes it."""
+    return f"To end them instead, add the extra variable {options.variable('ignore_declared_jobs')}=true."
 
 
 def _advise_waiting(jobs: list[Client], pause: PausePlan, options: Options) -> str:

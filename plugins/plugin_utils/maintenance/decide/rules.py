@@ -147,10 +147,11 @@ RULES = (
     Rule("GpuInUse", SKIP, reset.gpu_in_use_after_drain, WorkKind.RESET, Moment.DRAINED),
     Rule("NoLongerDue", SKIP, reset.is_no_longer_needed, WorkKind.RESET, Moment.START, always=True),
     Rule("HeldBack", FAIL, reset.max_disruption_forbids_reset, WorkKind.RESET, Moment.START),
-    # Would a reboot end a declared job, or lose a mount?
+    # Would a reboot end a job or a guest, or lose a mount?
     Rule("DevicesWouldBeLost", SKIP, declared_jobs.mount_would_be_lost, DISRUPTION, Moment.BEFORE_EVICTION),
-    Rule("JobsRunning", SKIP, declared_jobs.job_would_survive_drain, DISRUPTION, Moment.BEFORE_EVICTION),
-    Rule("JobsRunning", SKIP, declared_jobs.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN),
+    Rule("JobsRunning", SKIP, declared_jobs.guest_would_be_lost, ANY_WORK, Moment.BEFORE_EVICTION | Moment.AFTER_DRAIN),
+    Rule("JobsRunning", SKIP, declared_jobs.job_would_survive_drain, ANY_WORK, Moment.BEFORE_EVICTION),
+    Rule("JobsRunning", SKIP, declared_jobs.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN | Moment.REBOOT),
     # Will the host come back?
     Rule("NextBootUnknown", STOP_POOL, boot.next_boot_is_unreadable, WorkKind.PATCH, Moment.PATCHED),
     Rule("NextBootBroken", FAIL, boot.next_boot_is_broken, ANY_WORK, Moment.PATCHED | Moment.REBOOT),

@@ -80,6 +80,7 @@ class Packages(NamedTuple):
 
     problem: str = ""
     driver_version: str = ""  # if it is known yet
+    needs_new_kernel: bool = False  # for that driver
     static_cdi_specs: Sequence[str] = ()  # those that nothing regenerates for a new driver
     manages_cdi_spec: bool = False
 

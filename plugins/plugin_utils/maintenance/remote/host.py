@@ -118,6 +118,7 @@ class RemoteHost(Journal):
             self.remember(SPACE, result.get("space"))
         return Packages(
             driver_version=result["version"],
+            needs_new_kernel=result["needs_new_kernel"],
             static_cdi_specs=result["static_cdi_specs"],
             manages_cdi_spec=result["manages_cdi_spec"],
         )

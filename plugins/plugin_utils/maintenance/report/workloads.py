@@ -47,7 +47,7 @@ def workload_lines(occupancy: Occupancy, *, reboots: bool, pauses: bool = True) 
     ]
     if reboots:
         waits = not occupancy.options.workloads.ignore_processes
-        lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.declared_jobs()), MAX_WORKLOADS))))
+        lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.jobs()), MAX_WORKLOADS))))
         servers = [f"virtual machine {guest.name}" for guest in occupancy.guests(servers=True)]
         lines.append(("Restarts with the host", sentences(join_first(servers, MAX_WORKLOADS))))
         lines += _restart_lines(occupancy)
@@ -104,7 +104,7 @@ def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bo
     """Name what nothing starts after a reboot, or return ""."""
     facts = occupancy.facts
     gone = occupancy.pause.clients if waits else pausing
-    blocking = occupancy.declared_jobs()
+    blocking = occupancy.jobs()
     ended = [it for it in _ended_by_reboot(facts.users, gone) if f"container {it.name}" not in blocking]
     texts = [f"container {container.name}, because {container.obstacle}" for container in ended if container.obstacle]
     advice = ""
@@ -115,7 +115,7 @@ def _describe_lost(occupancy: Occupancy, pausing: Sequence[Client], *, waits: bo
             f"With {occupancy.options.restart_switch}: true, bcd starts {join_first(startable, MAX_WORKLOADS)} again."
         )
     programs = _jobs_ended_by_reboot(facts, gone, waits=waits)
-    if jobs := [job for job in programs if (job.declared_job or job.name) not in blocking]:
+    if jobs := [job for job in programs if (job.job or job.name) not in blocking]:
         texts.append(_describe_jobs(jobs))
     if error := facts.error("containers"):
         texts.append(f"any container, which cannot be listed: {error}")

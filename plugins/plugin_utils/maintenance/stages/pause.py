@@ -40,7 +40,7 @@ def await_idle(context: Context, moment: Moment = Moment.DRAINED, *, only_local_
         facts = context.poll_facts(awaited, context.options.drain.drain_timeout)
         blocker = blocker_of(facts)
         if blocker and blocker.code == JOBS_RUNNING and context.start.stored.kept_drain:
-            raise Stop(blocker._replace(fix_if_kept=blocker.text), jobs="declared jobs")
+            raise Stop(blocker._replace(fix_if_kept=blocker.text), jobs="jobs outside a scheduler")
         raise_blocker(blocker)
         note_clients(context, facts)
         # The pause has spared a workload whose job has ended since, or someone has started another.

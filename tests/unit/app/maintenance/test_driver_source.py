@@ -30,7 +30,7 @@ def target(host, settings, check=False):
 
     before, opened = state(), PredictedHost(host) if check else host
     try:
-        return require_target(settings, opened, StateFiles(opened))
+        return require_target(settings, opened, StateFiles(opened)).version
     finally:
         assert state() == before
         assert [opened.file(path) for path in (SOURCE, STAMP)] == [host.file(path) for path in (SOURCE, STAMP)]

@@ -252,10 +252,10 @@ class Machine:
     def host_plan(self, _check: bool, **options: Any) -> Result:
         return self.converge(plan=True, **options)
 
-    def offer(self, version: str) -> str:
+    def offer(self, version: str) -> driver_source.Offer:
         if version == self.missing_driver:
             raise request.StepFailed(f"No source offers driver {version}.")
-        return version
+        return driver_source.Offer(version)
 
     def host_info(self) -> Result:
         self.seen = self.tenants[:]

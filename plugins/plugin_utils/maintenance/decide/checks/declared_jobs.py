@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The checks that keep any reboot from ending a declared job, a guest or a mount. The drain waits for declared pods."""
+"""The checks that keep any reboot from ending a job, a guest or a mount. The drain waits for a scheduler's jobs."""
 
 from __future__ import annotations
 
@@ -16,29 +16,31 @@ from ....sentences import join_lines
 from ...model.blocker import Reason
 from ...model.names import MAX_WORKLOADS, describe_by_clause
 from ...model.work import WorkKind
-from ..occupancy import local_jobs
+from ..occupancy import local_jobs, using_driver
 from ..regressions import advise_accepting
 from ..remedies import advise_ending_jobs, advise_guest_declaration
 from ..situation import Moment, Situation
 
 
 def job_would_survive_drain(situation: Situation) -> Reason | None:
-    """The work needs a reboot, and the drain neither ends a declared job nor waits for it."""
+    """The work needs a reboot, and the drain neither ends a job nor waits for it."""
     if _is_decided_after_drain(situation):
         return None
     awaited = {tenant.pid for tenant in local_jobs(situation.tenants)}
-    return _describe([name for name, pids in situation.declared_jobs().items() if pids.isdisjoint(awaited)], situation)
+    if situation.awaits_slurm_jobs:  # such as one that srun has started from a login
+        awaited.update(pid for program in situation.facts.users.work if not program.is_declared for pid in program.pids)
+    return _describe([name for name, pids in situation.jobs().items() if pids.isdisjoint(awaited)], situation)
 
 
 def job_remains_after_drain(situation: Situation) -> Reason | None:
-    """The work needs a reboot, and the drained host still has a declared job."""
-    return _describe(situation.declared_jobs(), situation)
+    """The work needs a reboot, and the drained host still has a job."""
+    return _describe(situation.jobs(), situation)
 
 
 def guest_would_be_lost(situation: Situation) -> Reason | None:
-    """A patch would end a virtual machine that is a job, or a server that nothing starts again."""
+    """A reboot would end a virtual machine that is a job, or a server that nothing starts again."""
     options = situation.options
-    if not options.cutoff or _is_decided_after_drain(situation):
+    if not _will_reboot(situation) or _is_decided_after_drain(situation):
         return None
     if options.workloads.protects_declared_jobs:
         override = advise_ending_jobs(options)
@@ -77,24 +79,38 @@ def _is_decided_after_drain(situation: Situation) -> bool:
 
 
 def _describe(jobs: Collection[str], situation: Situation) -> Reason | None:
-    workloads = situation.options.workloads
-    if not (workloads.protects_declared_jobs and _will_reboot(situation)):
+    options = situation.options
+    if not (options.workloads.protects_declared_jobs and _will_reboot(situation)):
         return None
-    override = advise_ending_jobs(situation.options)
-    if workloads.jobs and (error := situation.facts.error("work")):
-        return Reason(f"Cannot tell whether a declared job runs: {error}", override)
+    override = advise_ending_jobs(options)
+    if error := situation.facts.error("work"):
+        return Reason(f"Cannot tell whether a job runs: {error}", override)
     if not jobs:
         return None
     names = join_first(sorted(jobs), MAX_WORKLOADS)
-    return Reason(f"The reboot would end declared jobs: {names}.", f"Run again when they have ended. {override}")
+    fix = f"Run again when they have ended. {override}"
+    if any(program.may_be_server and program.job in jobs for program in situation.facts.users.work):
+        fix = join_lines(fix, f"If one is a server, name its container or service in {options.servers_variable}.")
+    return Reason(f"The reboot would end these jobs: {names}.", fix)
 
 
 def _will_reboot(situation: Situation) -> bool:
-    work = situation.work
-    if situation.moment is Moment.MID_CHANGE or work.kinds & (WorkKind.REBOOT | WorkKind.RESET_BY_REBOOT):
+    """Return whether the work is known to need a reboot."""
+    kinds = situation.work.kinds
+    if situation.moment in Moment.MID_CHANGE | Moment.REBOOT or kinds & (WorkKind.REBOOT | WorkKind.RESET_BY_REBOOT):
         return True
-    if WorkKind.DRIVER_RESTART not in work.kinds:
-        return False
-    if work.change.needs.reboots - {NVIDIA_DRIVER}:
+    if WorkKind.ROLLBACK in kinds:
+        earlier = situation.facts.stored.rollout.driver
+        changes_driver = earlier and earlier["version"] != situation.facts.nvidia.driver.loaded
+        return bool(changes_driver and situation.why_driver_reboots())
+    return WorkKind.CHANGE in kinds and _change_will_reboot(situation)
+
+
+def _change_will_reboot(situation: Situation) -> bool:
+    change = situation.work.change
+    found_in_service = set(situation.facts.boot.reasons).difference(situation.start.boot.reasons)
+    if found_in_service or change.needs.reboots - {NVIDIA_DRIVER} or change.packages.needs_new_kernel:
         return True
-    return bool(situation.why_driver_reboots())
+    if NVIDIA_DRIVER in change.needs.reboots and not using_driver(situation.start.users.tenants):
+        return True  # so no drain or pause helps, as under nouveau
+    return WorkKind.DRIVER_RESTART in situation.work.kinds and bool(situation.why_driver_reboots())

@@ -49,10 +49,10 @@ def test_a_host_waits_through_other_runs_and_is_then_finished(host, site, job):
     assert (JOB if isinstance(host, SlurmNode) else TRAINING) in first["message"]
 
     site.clock.sleep(86400)
-    others = [partial(site.run, "reboot"), partial(site.run, "reset")]
-    others += [JOBS[name](site) for name in JOBS if name != job]
-    for other in (*others, run):
-        assert not other().has_failed
+    without_work = [partial(site.run, "reboot"), partial(site.run, "reset")]
+    skipping = [JOBS[name](site) for name in JOBS if name != job]
+    for other in (*without_work, *skipping, run):
+        assert other().has_failed == (other in skipping)
         assert is_drained(host)
         assert host.working
         assert status(site)["message"] == first["message"]

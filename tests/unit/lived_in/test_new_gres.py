@@ -118,6 +118,6 @@ def test_a_layout_that_fails_the_gpu_test_stops_the_pool(site):
 @pytest.mark.quick
 def test_a_unit_that_needs_one_of_slurms_gpus_drains_nothing(host, site):
     run = site.run("rollout", section={"gpu-sharing": {"mode": "mps", "replicas": 2}})
-    assert not run.has_failed, run.summary
+    assert run.has_failed
     assert "take it back with slurm_gres" in run.summary
     assert not host.node["drain"]

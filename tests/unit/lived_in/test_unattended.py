@@ -107,7 +107,7 @@ def test_a_host_that_stays_sick_is_left_alone_until_its_repair(host, site, admin
         site.run("reboot", if_needed=True, hook=stay_sick)
         for other in (patch(site), driver_change(site)):
             run = other(hook=stay_sick)
-            assert not run.has_failed
+            assert not run.stats["failed"]
             assert "Check the hardware" in run.stats["left_out"]["gpu-01"]
         later = scheduled()
         assert later.has_failed

@@ -83,7 +83,7 @@ def test_an_unavailable_peer_keeps_only_the_control_nodes_back(tmp_path, fault, 
 
     assert run.stats["reasons"] == {"a1": SKIPPED, "a2": SKIPPED}
     assert fleet.having(boots=1) == ["a3", "a4", "a5"]
-    assert not run.end["errors"]
+    assert list(run.end["errors"]) == ["a1", "a2"]
 
 
 @pytest.mark.slow

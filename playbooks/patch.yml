@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 
 # Patches the hosts in bcd_hosts that have updates to install: it drains, updates, reboots and verifies a few hosts of a
-# pool (bcd_pool) at a time. It is the playbook reboot with other defaults. bcd_patch_* overrides bcd_reboot_*.
+# pool (bcd_pool) at a time. It reads bcd_patch_*, then bcd_reboot_*, then bcd_maintenance_*.
 #
 # Requires become. Running it again resumes an interrupted run. With --check, it only shows the updates and the waves.
 # See docs/patching.md.

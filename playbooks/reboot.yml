@@ -4,7 +4,7 @@
 
 # Reboots the hosts in bcd_hosts that have a unit waiting for a reboot, at most bcd_reboot_max_unavailable of a pool
 # (bcd_pool) at a time. Each then gets the units that waited, and is verified. The first host that fails stops its pool.
-# On request, it also takes other hosts, and patches them first.
+# On request, it also takes other hosts, and runs the site's patch tasks on them first. It installs no updates.
 #
 # Requires become. Running it again resumes an interrupted run. With --check or bcd_reboot_dry_run, it only prints the
 # waves. See docs/maintenance.md, and docs/reference/variables.md for the variables.

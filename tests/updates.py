@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Run the update of the playbook reboot on a host, with one of its two variables. Each returns the request's result."""
+"""Run the update of the playbook patch on a host, with one of its two options. Each returns the request's result."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 
-SYSTEM = Scope(follows_driver=False, removes_old_kernels=False)
-DRIVER = Scope(updates_system=False, requires_driver=True, removes_old_kernels=False)
+SYSTEM = Scope(follows_driver=False)
+DRIVER = Scope(updates_system=False, requires_driver=True)
 
 
 def update_system(host, only_checks):

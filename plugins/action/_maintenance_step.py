@@ -16,7 +16,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.utils.display import Display
 
-from ..module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT
+from ..module_utils.system.maintenance.state import PATCH, REBOOT, REBOOTING, RESET, ROLLOUT
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.delegation import connect_to_delegate
 from ..plugin_utils.command_line import typed_words
@@ -64,6 +64,7 @@ from ..plugin_utils.maintenance.variables.options import (
     read_reboot_section,
     read_rollout_section,
 )
+from ..plugin_utils.maintenance.variables.updates_in_reboot import refuse_updates
 from ..plugin_utils.next_command import complete_job_commands
 from ..plugin_utils.node_spec.source import pin_node_spec
 from ..plugin_utils.roles.failure import wants_brief_failure
@@ -96,8 +97,7 @@ class ActionModule(_section.ActionModule):
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         self.args = dict(call.args)
         self.ledger = Ledger()
-        self.typed_playbook = task_vars["bcd_playbook"]
-        self.playbook: Playbook = "reboot" if self.typed_playbook == PATCH else self.typed_playbook
+        self.playbook: Playbook = task_vars["bcd_playbook"]
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
             connect_to_delegate(self, task_vars, PROGRAM_PASS)
@@ -163,7 +163,7 @@ class ActionModule(_section.ActionModule):
             self.link.variables = dict(self.variables.values)
 
     def _read_settings(self) -> Options:
-        if self.typed_playbook == PATCH:
+        if self.playbook == PATCH:
             return read_patch_options(self.variables, self.link.clock())
         return read_options(self.variables, self.playbook)
 
@@ -188,7 +188,7 @@ class ActionModule(_section.ActionModule):
     def _read_section(self, change: ChangeOptions) -> Section:
         if self.playbook == RESET:
             return Section()
-        if self.playbook == REBOOT:  # the plan after the reboot needs these variables, so they are checked now
+        if self.playbook in REBOOTING:  # the plan after the reboot needs these variables, so they are checked now
             section = read_reboot_section(self.variables)
             read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))
             known = read_known_units(self.variables)
@@ -214,9 +214,11 @@ class ActionModule(_section.ActionModule):
         host_vars = {name: value for name, value in values.items() if value is not UNSET}
         identity = Identity.from_vars(self.host, host_vars)
         try:
-            if self.typed_playbook == PATCH:
+            if self.playbook == PATCH:
                 check_patch_names(self.variables)
-            for warning in check_names(self.variables, self._task.check_mode, self.typed_playbook):
+            if self.playbook == REBOOT:
+                refuse_updates(self.variables, typed_words(sys.argv, self.variables.values))
+            for warning in check_names(self.variables, self._task.check_mode, self.playbook):
                 Display().warning(warning)
             options = self._read_settings()
             self.is_in_real_run = not self._is_dry(options)
@@ -271,7 +273,7 @@ class ActionModule(_section.ActionModule):
             return {}
         peer_entry = self.ledger.entry(peer)
         may_be_canary = peer_entry.request.has_patch
-        of_peer = Options(self.playbook, peer_entry.options, is_patch=self.typed_playbook == PATCH)
+        of_peer = Options(self.playbook, peer_entry.options)
         budget = self._budget_outside_run(peer, of_peer)
         options = replace(of_peer, given={**of_peer.subset(*PEER_OPTIONS), "max_unavailable": budget})
         facts = parse_facts(first_probe(self.remote, waits=not self._is_dry(options), health=may_be_canary))
@@ -284,8 +286,8 @@ class ActionModule(_section.ActionModule):
         """Return the host's max_unavailable. It cannot see a play's variable, so the peer's is its default."""
         hostvars = self.variables.values["hostvars"]
         own = hostvars[self.host]
-        *own_names, shared_name = BY_OPTION["max_unavailable"].names(self.typed_playbook)
-        is_per_host = self.playbook == REBOOT and any(name in hostvars[peer] for name in own_names)
+        *own_names, shared_name = BY_OPTION["max_unavailable"].names(self.playbook)
+        is_per_host = self.playbook in REBOOTING and any(name in hostvars[peer] for name in own_names)
         default = 1 if is_per_host else of_peer.pool.max_unavailable
         name = next((name for name in own_names if not is_empty(own.get(name))), shared_name)
         limit = own.get(name, default)
@@ -305,15 +307,13 @@ class ActionModule(_section.ActionModule):
         for warning in describe_aliases(self.ledger, entries):
             Display().warning(warning)
         scope = Scope(**self.ledger.read("scope", ""), excluded=hosts.excluded)
-        planned = plan_run(
-            self.typed_playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode
-        )
+        planned = plan_run(self.playbook, entries, scope, now=self.remote.clock(), check_mode=self._task.check_mode)
         plan = planned.plan
         if problems := describe_abort(plan):
             self.ledger.clear()
             return self._refuse(problems)
         plan.in_play = in_play
-        plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.typed_playbook, values)}
+        plan.lease = {"run": secrets.token_hex(8), "holder": describe_run(self.playbook, values)}
         planned.save(self.ledger)
         lines = defuse_templates(planned.preview.lines)
         return {
@@ -394,12 +394,7 @@ class ActionModule(_section.ActionModule):
     def _step_recheck(self) -> Result:
         """Probe a changed host of the pool."""
         entry = self.ledger.entry(self.host)
-        recheck_host(
-            self.ledger,
-            self.remote,
-            entry,
-            Options(self.playbook, entry.options, is_patch=self.typed_playbook == PATCH),
-        )
+        recheck_host(self.ledger, self.remote, entry, Options(self.playbook, entry.options))
         return {"changed": self.link.has_changed}
 
     # The end
@@ -421,7 +416,7 @@ class ActionModule(_section.ActionModule):
         lines = defuse_templates(for_programs(paragraphs))
         unmark = list(dict.fromkeys([*replicas, *marked, *paused]))
         is_closed = not unmark and (not errors or self._task.check_mode)
-        data = {f"bcd_{self.typed_playbook}": defuse_templates(complete_job_commands(summary.statistics()))}
+        data = {f"bcd_{self.playbook}": defuse_templates(complete_job_commands(summary.statistics()))}
         return {
             **(self._close(lines) if is_closed else {"msg": lines}),
             "is_closed": is_closed,

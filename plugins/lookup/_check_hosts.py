@@ -145,8 +145,6 @@ def _check_cut_values(playbook: str, variables: Any, *, may_stop: bool) -> None:
     from ..plugin_utils.roles.playbook_inputs import is_dry_run, variables_read  # which loads the NodeSpec's parser
 
     names = {PATTERN, *variables_read(playbook, variables)}
-    if playbook == "reboot":  # the inventory, which is unknown here, may turn its updates on
-        names.add("bcd_patch_exclude")
     _report(describe_cut_values(names, variables), is_fatal=may_stop and not is_dry_run(playbook, variables))
 
 

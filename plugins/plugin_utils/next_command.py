@@ -30,7 +30,7 @@ from .command_line import (
     typed_words,
 )
 from .play_hosts import host_pattern
-from .roles.maintenance_settings import ALL
+from .roles.maintenance_settings import ALL, SETTINGS
 from .roles.tags import OBEYING, units_named
 from .site_playbooks import shipped_playbook
 from .templates import as_data
@@ -76,6 +76,27 @@ def repeat_with_playbook(
     Of the typed playbook's own settings, it has only the `shared` options, under the other playbook's name.
     """
     return _with_playbook(parse_arguments(argv), playbook, _additions(settings, limit), shared)
+
+
+def repeat_as_patch(argv: Sequence[str], settings: Sequence[str]) -> str:
+    """Return the typed command of reboot as one of patch. It keeps every argument, so a dry run stays one."""
+    typed = parse_arguments(argv)
+    more = _additions(settings)
+    if not (_is_printable(typed) and shipped_playbook(_values_of(typed, PLAYBOOK))):
+        return _described("the patch playbook in place of reboot", more)
+    arguments = []
+    for argument in typed:
+        if argument.flag == PLAYBOOK:
+            arguments.append(Argument(PLAYBOOK, f"{PREFIX}patch"))
+        else:
+            arguments += argument.with_variables(_with_names_of_patch(argument.variables()))
+    return _build(arguments, more)
+
+
+def _with_names_of_patch(variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Rename reboot's variables, which bcd_patch_* would override. An empty one would then count as unset."""
+    names = {it.own_name("reboot"): it.own_name("patch") for it in SETTINGS if "patch" in it.playbooks}
+    return {(name if value == "" else names.get(name, name)): value for name, value in variables.items()}
 
 
 def shell_command(argv: Sequence[str], playbook: str, setting: str, shared: Collection[str], host: str) -> str:
@@ -165,7 +186,7 @@ def _settings_for(playbook: str, variables: Mapping[str, Any], shared: Collectio
         if match is None or match[1] == playbook:
             kept[name] = value
         elif match[1] == "maintenance":
-            if playbook in (*ALL, "patch") and match[2] != "dry_run":
+            if playbook in ALL and match[2] != "dry_run":
                 kept[name] = value
         elif match[2] in shared:
             kept[f"bcd_{playbook}_{match[2]}"] = value

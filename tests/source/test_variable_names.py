@@ -47,7 +47,7 @@ def test_every_variable_is_documented_in_one_place():
     in_reference = [name for name, _meaning in reference_rows()]
     places = Counter([*in_reference, *role_variables()])
     derived = {it.own_name(playbook) for it in SETTINGS if it.shared_name for playbook in it.playbooks}
-    derived |= {it.own_name("patch") for it in SETTINGS if "reboot" in it.playbooks}
+    derived |= {it.own_name("patch") for it in SETTINGS if len(it.names("patch")) > 1}
     assert SETTABLE - derived - set(places) == set(), (
         "Add these to docs/reference/variables.md or to their role's argument spec."
     )

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The one declaration of the maintenance playbooks' options and defaults, from which all their variables follow.
 
-An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. patch has every
-option of reboot, and bcd_patch_<option> overrides both. The declaration is here because every role checks the names.
+An option of several playbooks is bcd_maintenance_<option>, which bcd_<playbook>_<option> overrides. patch also reads
+bcd_reboot_<option>, which bcd_patch_<option> overrides. The declaration is here because every role checks the names.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Generic, Literal, TypeVar
 
 from ...module_utils.formats.playbook_commands import variable_name
 
-Playbook = Literal["rollout", "reboot", "reset"]
+Playbook = Literal["rollout", "patch", "reboot", "reset"]
 Kind = Literal[
     "flag",
     "time",
@@ -38,17 +38,17 @@ Value = TypeVar("Value")
 Names = tuple[str, ...]
 
 SHARED = "bcd_maintenance_"
-ALL: tuple[Playbook, ...] = ("rollout", "reboot", "reset")
+ALL: tuple[Playbook, ...] = ("rollout", "patch", "reboot", "reset")
 
 
 class Setting(Generic[Value]):
     """One option, as an attribute of its `Group`. `kind` selects its parser. Without `playbooks`, all have it."""
 
-    def __init__(self, kind: Kind, *playbooks: Playbook | Literal["patch"], default: Value, variable: str = "") -> None:
+    def __init__(self, kind: Kind, *playbooks: Playbook, default: Value, variable: str = "") -> None:
         self.kind = kind
         self.playbooks = playbooks or ALL
         self.default = default
-        self.variable = variable  # replaces bcd_<playbook>_<option>
+        self.variable = variable  # replaces bcd_<playbook>_<option>, and in patch bcd_reboot_<option>
 
     def __set_name__(self, group: type, name: str) -> None:
         self.option = name
@@ -62,8 +62,8 @@ class Setting(Generic[Value]):
 
     @property
     def shared_name(self) -> str:
-        """The variable for all its playbooks, or "" if it has only one."""
-        return SHARED + self.option if len(self.playbooks) > 1 else ""
+        """The variable for all its playbooks, or "" if it has only one. patch shares reboot's variable."""
+        return SHARED + self.option if len(set(self.playbooks) - {"patch"}) > 1 else ""
 
     def own_name(self, playbook: str) -> str:
         """Return the variable for one playbook."""
@@ -73,9 +73,11 @@ class Setting(Generic[Value]):
 
     def names(self, playbook: str) -> list[str]:
         """Return the variables that a playbook reads, the decisive one first."""
-        owners = ["patch", "reboot"] if playbook == "patch" and "reboot" in self.playbooks else [playbook]
-        if owners[-1] not in self.playbooks:
+        if playbook not in self.playbooks:
             return []
+        owners = [playbook]
+        if playbook == "patch" and ("reboot" in self.playbooks or self.variable):
+            owners.append("reboot")
         return list(filter(None, (*map(self.own_name, owners), self.shared_name)))
 
 
@@ -90,8 +92,8 @@ class PoolOptions(Group):
     """When hosts may begin, and how many."""
 
     max_unavailable = Setting("limit", default="1")
-    canary: Setting[int | str] = Setting("canary", "rollout", "reboot", default=1)  # a string is a percentage
-    soak = Setting("time", "rollout", "reboot", default=0)
+    canary: Setting[int | str] = Setting("canary", "rollout", "patch", "reboot", default=1)  # a string is a percentage
+    soak = Setting("time", "rollout", "patch", "reboot", default=0)
     window: Setting[tuple[Any, ...]] = Setting("window", default=())  # always open without any
     dry_run = Setting("flag", default=False)
     fail_on_skipped: Setting[bool | None] = Setting("flag", default=None)  # see maintenance/decide/skips.py
@@ -103,8 +105,8 @@ class DrainOptions(Group):
     """How a host leaves its schedulers."""
 
     kubernetes = Setting("kubernetes", default="drain")
-    cordon = Setting("flag", "reboot", default=True)  # this and `drain` are folded into `kubernetes`
-    drain = Setting("flag", "reboot", default=True)
+    cordon = Setting("flag", "patch", "reboot", default=True)  # this and `drain` are folded into `kubernetes`
+    drain = Setting("flag", "patch", "reboot", default=True)
     wait_for_jobs = Setting("flag", default=True)
     evict_at_once = Setting("flag", default=False)
     job_timeout = Setting("time", default=3600)
@@ -112,9 +114,9 @@ class DrainOptions(Group):
     slurm = Setting("flag", default=True)
     slurm_timeout = Setting("time", default=3600)
     keep_draining = Setting("flag", default=False)
-    max_drain_days = Setting("days", "rollout", "reboot", default=0)  # 0 for no limit
+    max_drain_days = Setting("days", "rollout", "patch", "reboot", default=0)  # 0 for no limit
     include_drained = Setting("flag", "rollout", default=False)
-    skip_drained = Setting("flag", "reboot", default=True)
+    skip_drained = Setting("flag", "patch", "reboot", default=True)
     drain_tasks = Setting("tasks", default="")
 
     @property
@@ -140,10 +142,10 @@ class WorkloadOptions(Group):
     pause_services: Setting[Names] = Setting("names", default=())
     pause_containers: Setting[Names] = Setting("names", default=())
     keep_holds = Setting("flag", default=False)
-    with_holds = Setting("flag", "reboot", default=False)
-    ignore_processes = Setting("flag", "rollout", "reboot", default=False)
+    with_holds = Setting("flag", "patch", "reboot", default=False)
+    ignore_processes = Setting("flag", "rollout", "patch", "reboot", default=False)
     ignore_containers = Setting("flag", "reset", default=False)
-    ignore_cdi_specs = Setting("flag", "rollout", "reboot", default=False)
+    ignore_cdi_specs = Setting("flag", "rollout", "patch", "reboot", default=False)
     ignore_declared_jobs = Setting("flag", default=False)
 
     @property
@@ -162,13 +164,13 @@ class ChangeOptions(Group):
 class PatchOptions(Group):
     """Which hosts are rebooted on request, and what they get first."""
 
-    request = Setting("request", "reboot", default="")
-    if_needed = Setting("flag", "reboot", default=False)
-    patch_tasks = Setting("tasks", "reboot", default="")
-    update_system = Setting("flag", "reboot", default=False)
-    update_driver = Setting("flag", "reboot", default=False)
-    ignore_failed: Setting[Names] = Setting("patterns", "reboot", default=())
-    overdue_days: Setting[int | None] = Setting("days", "reboot", default=None)  # 0 for never
+    request = Setting("request", "patch", "reboot", default="")
+    if_needed = Setting("flag", "patch", "reboot", default=False)
+    patch_tasks = Setting("tasks", "patch", "reboot", default="")
+    ignore_failed: Setting[Names] = Setting("patterns", "patch", "reboot", default=())
+    overdue_days: Setting[int | None] = Setting("days", "patch", "reboot", default=None)  # 0 for never
+    update_system = Setting("flag", "patch", default=False, variable="bcd_reboot_update_system")  # patch turns it on
+    update_driver = Setting("flag", "patch", default=False, variable="bcd_reboot_update_driver")  # as update_system
     every = Setting("period", "patch", default="")
     since = Setting("moment", "patch", default=0)
     exclude: Setting[Names] = Setting("packages", "patch", default=())
@@ -203,5 +205,5 @@ class VerificationOptions(Group):
 
 SETTINGS = tuple(it for group in Group.__subclasses__() for it in vars(group).values() if isinstance(it, Setting))
 SHARED_NAMES = frozenset(setting.shared_name for setting in SETTINGS) - {""}
-OWN_NAMES = frozenset(name for it in SETTINGS for playbook in (*ALL, "patch") for name in it.names(playbook)[:1])
+OWN_NAMES = frozenset(name for it in SETTINGS for playbook in ALL for name in it.names(playbook)) - SHARED_NAMES
 BY_OPTION = {setting.option: setting for setting in SETTINGS}

@@ -65,7 +65,7 @@ MAINTENANCE_DRY_RUNS = sorted(name for name in SETTABLE if name.endswith("_dry_r
 DRY_RUN_SYNONYM = r"(?:check|noop|plan|pretend|preview|simulate|test|whatif)(?:mode|only|run)?"
 SITE_FLAGS = re.compile(r"bcd_(check|plan|simulate|test\w*)")  # as likely to switch a site's own tasks on
 PATCH_PREFIX = "bcd_patch_"
-ONLY_OF_PATCH = [setting.own_name("patch") for setting in SETTINGS if setting.playbooks == ("patch",)]
+ONLY_OF_PATCH = [setting.own_name("patch") for setting in SETTINGS if len(setting.names("patch")) == 1]
 TARGET = "bcd_converge_target"
 NODE_SPECS = ("bcd_node_spec_dir", "bcd_node_spec_file", "bcd_node_spec_complete")
 TRUE = ("true", "yes", "on", "1", "y", "t")

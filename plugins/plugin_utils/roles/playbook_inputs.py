@@ -26,7 +26,6 @@ LABELS = {"bcd_labels", "bcd_fleet_discovery"}
 ROLES = _named("converge", "node") | HOLDS | LABELS
 REPORT = _named("report") | {"bcd_pool", "bcd_site", "bcd_class"}
 MAINTENANCE = _named("verify") | {"bcd_pool", "bcd_site", "bcd_converge_max_disruption"}
-UPDATES = {"bcd_reboot_update_system", "bcd_reboot_update_driver"}
 NOT_FOR_ROLLOUT = {f"bcd_converge_{name}" for name in "fail_on force_leave ignore_rollout mode spare_driver".split()}
 # Beside the options in maintenance_settings.py
 READS = {
@@ -56,8 +55,6 @@ def variables_read(playbook: str, values: Mapping[str, Any]) -> set[str]:
         names -= {"bcd_node_status_dir"}
         if playbook == "reboot" and SOURCES.isdisjoint(values):  # it verifies the host's last applied section
             names -= {*SOURCES, OVERRIDES}
-    if playbook == "reboot" and not UPDATES.isdisjoint(values):
-        names |= {"bcd_patch_exclude"}
     if "bcd_pool_config" not in values:
         names -= LABELS
     return names

@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ...engine.state_format import STATE, Fields, StateFile, is_unix_time
 
 SHAPE = {"playbook": str, "settings": [str], "awaited": str, "since": int}
+UPDATES = ("bcd_reboot_update_system", "bcd_reboot_update_driver")
 
 
 class KeptDrain(NamedTuple):
@@ -39,7 +40,12 @@ class KeptDrain(NamedTuple):
 
 
 def _decode(fields: Fields) -> KeptDrain:
-    return KeptDrain(**{name: fields[name] for name in SHAPE}, windows=fields.get("windows") or ())
+    drain = KeptDrain(**{name: fields[name] for name in SHAPE}, windows=fields.get("windows") or ())
+    # Up to release 1.7.0, reboot also kept hosts drained for updates, with only the options that it named.
+    omitted = [name for name in UPDATES if f"{name}=true" not in drain.settings]
+    if drain.playbook == "reboot" and len(omitted) < len(UPDATES):
+        return drain._replace(playbook="patch", settings=[*drain.settings, *(f"{name}=false" for name in omitted)])
+    return drain
 
 
 FILE = StateFile(

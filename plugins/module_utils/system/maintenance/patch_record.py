@@ -85,27 +85,38 @@ class Attempt(NamedTuple):
         """Return whether a run has updated its own machine, which nobody has rebooted since."""
         return self.is_reboot_manual and self.boot_id == boot_id
 
+    @property
+    def playbook(self) -> str:
+        """The playbook that finishes it. Up to release 1.7.0, reboot also began updates."""
+        return "patch" if self.is_of_patch_playbook or self.updates_system or self.updates_driver else "reboot"
+
     def settings(self) -> list[str]:
-        """Return NAME=VALUE for each variable that the reboot playbook needs to finish this patch."""
-        values = {"request": self.request}
-        if self.phase == PATCHING:
-            values.update(patch_tasks=self.tasks, if_needed="" if self.request else "true")
-            if self.updates_system:
-                values.update(update_system="true")
-        if self.updates_driver:
-            values.update(update_driver="true")
+        """Return NAME=VALUE for each variable that its playbook needs to finish it, under reboot's names."""
+        values = self._values_for_patch() if self.playbook == "patch" else self._values_for_reboot()
         return [f"bcd_reboot_{name}={value}" for name, value in values.items() if PLAIN.fullmatch(value)]
+
+    def _values_for_reboot(self) -> dict[str, str]:
+        if self.phase != PATCHING:
+            return {"request": self.request}
+        return {"request": self.request, "patch_tasks": self.tasks, "if_needed": "" if self.request else "true"}
+
+    def _values_for_patch(self) -> dict[str, str]:
+        """By default, patch updates the system, and the driver whenever it updates the system."""
+        values = {"patch_tasks": self.tasks, "request": self.request}
+        if not self.updates_system:
+            values.update(update_system="false", if_needed="" if self.tasks or self.request else "true")
+        if self.updates_driver != self.updates_system:
+            values.update(update_driver=str(self.updates_driver).lower())
+        return values
 
     def settings_to_repeat(self) -> list[str]:
         """Also override another request and other tasks, which the command or the inventory may have."""
         settings = self.settings()
-        if self.is_of_patch_playbook:  # whose defaults are the rest
-            return [setting for setting in settings if setting.startswith("bcd_reboot_patch_tasks=")]
-        if self.phase != PATCHING or not (self.tasks or self.updates_system):
+        if self.is_of_patch_playbook or self.phase != PATCHING or not self.tasks:
             return settings
         if not self.request:
             settings.insert(0, "bcd_reboot_request=")
-        if self.tasks and not PLAIN.fullmatch(self.tasks):
+        if not PLAIN.fullmatch(self.tasks):
             settings.append("bcd_reboot_patch_tasks=ITS_TASK_FILE")
         return settings
 

@@ -23,7 +23,8 @@ from .unverified import Unverified
 ROLLOUT = "rollout"
 REBOOT = "reboot"
 RESET = "reset"
-PATCH = "patch"  # the sequence of REBOOT with other defaults
+PATCH = "patch"
+REBOOTING = (PATCH, REBOOT)  # the playbooks that reboot every host that they take, and verify each other's work
 GIVEN_UP = (
     "A reboot has not cured the host's GPU either, so bcd does not try again. Check the hardware, and boot the host."
 )
@@ -52,6 +53,12 @@ class Need(Enum):
 
 
 PLAYBOOK_FOR = {Need.REBOOT: REBOOT, Need.RESET: RESET, Need.CHANGE: ROLLOUT, Need.PATCH: REBOOT}  # each one verifies
+
+
+def _meets(playbook: str, need: Need) -> bool:
+    """Return whether the playbook can meet the need. Any can verify a host, and continue its own drain."""
+    suitable = PLAYBOOK_FOR.get(need, playbook)
+    return playbook in REBOOTING if suitable == REBOOT else playbook == suitable
 
 
 class Symptom(NamedTuple):
@@ -109,7 +116,9 @@ class Maintenance(NamedTuple):
             return self.records.unverified["playbook"]
         if self._has_open_rollout:
             return ROLLOUT
-        return REBOOT if self._has_open_patch or self.records.is_kept_out else ""
+        if self._has_open_patch:
+            return self.records.patch.attempt.playbook
+        return REBOOT if self.records.is_kept_out else ""
 
     @property
     def has_rebooted(self) -> bool:
@@ -210,7 +219,7 @@ class Maintenance(NamedTuple):
     def needs_after(self, playbook: str) -> tuple[Need, ...]:
         """Return the needs that keep the host out of service when this playbook has done its part."""
         lasting = (need for need in self.needs if need in (Need.CHANGE, Need.PATCH))
-        return tuple(need for need in lasting if PLAYBOOK_FOR[need] != playbook)
+        return tuple(need for need in lasting if not _meets(playbook, need))
 
     def next_run(self) -> NextRun | None:
         """Return the run that meets the host's first need or finishes its rollout, or None."""
@@ -221,20 +230,18 @@ class Maintenance(NamedTuple):
         if self.is_given_up:
             return NextRun(RESET, reason=reason, needs_repair=True)
         drain = self.waiting
-        if drain:
-            sequence = REBOOT if drain.playbook == PATCH else drain.playbook
-            if PLAYBOOK_FOR.get(need, sequence) == sequence:
-                keeps = f"bcd_{sequence}_keep_draining=true"
-                return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
+        if drain and _meets(drain.playbook, need):
+            keeps = f"bcd_{drain.playbook}_keep_draining=true"
+            return NextRun(drain.playbook, [*drain.settings, keeps], drain.describe())
         if need is Need.CHANGE:
             return self._rollout_run()._replace(reason=reason)
         playbook = PLAYBOOK_FOR.get(need, self.begun_by)
-        if playbook == REBOOT and self.records.patch.attempt.is_of_patch_playbook:
-            playbook = PATCH
+        if playbook in REBOOTING and self._has_open_patch:
+            playbook = self.records.patch.attempt.playbook
         settings = []
         if need in (Need.REBOOT, Need.PATCH) and self._has_open_patch:
             settings += self.records.patch.attempt.settings_to_repeat()
-        is_unrepaired = need is Need.VERIFICATION and self.begun_by == REBOOT and self.records.has_mismatch
+        is_unrepaired = need is Need.VERIFICATION and self.begun_by in REBOOTING and self.records.has_mismatch
         if need is Need.REBOOT or is_unrepaired:
             settings += [IF_NEEDED, AGAIN] if self.has_rebooted else [IF_NEEDED]
         return NextRun(playbook, settings, reason, self.records.phase == phases.FAILED, self._has_incurable_gpu)

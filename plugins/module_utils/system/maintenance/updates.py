@@ -35,12 +35,10 @@ NO_MODULE_YET = (
 class Scope(NamedTuple):
     """What an update may change. The defaults are those of the playbook patch."""
 
-    updates_system: bool = True  # every package that is not locked
+    updates_system: bool = True  # every package that is not locked, after the removal of old kernels
     follows_driver: bool = True  # within its applied settings, even if bcd has locked it
     requires_driver: bool = False  # a driver that cannot follow fails the update, instead of being left out
-    removes_old_kernels: bool = True
     exclude: Sequence[str] = ()  # shell patterns of packages
-    playbook: str = "patch"  # whose variables the advice names
 
     @property
     def subject(self) -> str:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import WORKER
 from ....module_utils.system.maintenance.rollout_record import ROLLED_BACK
-from ....module_utils.system.maintenance.state import REBOOT, Maintenance, Need
+from ....module_utils.system.maintenance.state import REBOOTING, Maintenance, Need
 from ....module_utils.system.slurm.model import GRES, LAYOUT
 from ...roles.maintenance_settings import DrainOptions
 from ..model.facts import Facts, Node, SlurmNode
@@ -187,7 +187,7 @@ def has_unverified_work(facts: Facts) -> bool:
     state = facts.maintenance
     if not state.is_verifiable or facts.stored.rollout.phase == ROLLED_BACK:
         return True
-    return state.begun_by == REBOOT and state.has_rebooted
+    return state.begun_by in REBOOTING and state.has_rebooted
 
 
 def is_stranded(facts: Facts, state: Maintenance) -> bool:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
-from ....module_utils.system.maintenance.state import REBOOT, Need
+from ....module_utils.system.maintenance.state import REBOOTING, Need
 from ....module_utils.system.maintenance.updates import KERNEL_NOT_BOOTED, Versions
 from ....module_utils.system.packages.model import version_key
 from ..model.canary_state import CanaryState
@@ -78,7 +78,12 @@ def awaits_patch_reboot(facts: Facts) -> bool:
 def has_failed_patch(facts: Facts) -> bool:
     """Return whether the host has a patch that has not passed its verification."""
     unverified = facts.stored.unverified
-    if unverified and unverified["playbook"] == REBOOT and not unverified["boot_id"] and facts.stored.patch.last.after:
+    if (
+        unverified
+        and unverified["playbook"] in REBOOTING
+        and not unverified["boot_id"]
+        and facts.stored.patch.last.after
+    ):
         return True  # a probe between two waves has taken it out
     return Need.PATCH in facts.maintenance.needs and not facts.awaits_manual_reboot
 

@@ -9,6 +9,7 @@ import time
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.patch_watch import DAY, PatchWatch
+from ....module_utils.system.maintenance.state import PATCH
 from ..model.facts import Facts
 from ..model.options import Options
 from ..model.schedule import ALWAYS
@@ -49,7 +50,7 @@ def expected_watch(facts: Facts, options: Options, now: float) -> PatchWatch | N
     if patch.overdue_days is None or options.gives_up_patch or not (patch.request or has_patch):
         return None
     watch = facts.stored.patch_watch or PatchWatch(int(now), patch.overdue_days)
-    if not options.cutoff:
+    if options.playbook != PATCH:
         watch = watch._replace(cutoff=0)
     elif options.cutoff != ALWAYS:  # the date of an urgent run outlasts the timer's next one
         watch = watch._replace(cutoff=max(options.cutoff, watch.cutoff))

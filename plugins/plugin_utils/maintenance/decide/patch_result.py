@@ -29,18 +29,18 @@ from ..model.work import Request
 from .rollback_advice import abandoned_kernel, left_by_rollback
 
 REMEMBERED_REQUESTS = 20
-ONLY_DRIVER = "Only the driver was updated. To update the rest, run patch."
+ONLY_DRIVER = "Only the driver was updated. To update the rest, set bcd_patch_update_system: true."
 
 
 def with_locked_kernel(left_out: Sequence[LeftOut], facts: Facts, request: Request) -> list[LeftOut]:
     """Add the kernel that bcd's lock keeps back, which also the site's own tasks cannot install."""
-    is_in_reading = request.cutoff and request.updates_system  # whose advice is for the playbook patch
-    is_excluded = request.exclude and any(group["cause"] == SITE and has_kernel(group) for group in left_out)
+    is_in_reading = request.scope.updates_system
+    is_excluded = request.scope.exclude and any(group["cause"] == SITE and has_kernel(group) for group in left_out)
     if is_in_reading or is_excluded or not facts.boot.waiting_kernel:
         return list(left_out)
     others = [group for group in left_out if group["cause"] != KERNEL_LOCK]
     packages = [name for group in left_out if group["cause"] == KERNEL_LOCK for name in group["packages"]]
-    message = NO_MODULE_YET if request.updates_driver else facts.boot.waiting_kernel
+    message = NO_MODULE_YET if request.scope.follows_driver else facts.boot.waiting_kernel
     return [LeftOut(cause=KERNEL_LOCK, packages=packages, message=message), *others]
 
 
@@ -60,7 +60,7 @@ def finished_record(record: PatchRecord, facts: Facts, request: Request, now: in
         return history
     last = record.last
     installed = last.after["kernel"] if last.after else ""
-    abandoned = left_by_rollback(facts, installed, last.left_out, request.exclude)
+    abandoned = left_by_rollback(facts, installed, last.left_out, request.scope.exclude)
     left_out = [*(abandoned or unbooted_kernel(facts, installed)), *last.left_out]
     history = history._replace(
         last=last._replace(left_out=left_out, verified_at=now), requests=history.requests._replace(reboots=[])

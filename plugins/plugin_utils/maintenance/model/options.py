@@ -81,9 +81,8 @@ class Options:
     gpu_test: Mapping[str, Any] = field(default_factory=dict)  # the options of gpu_verify
     max_disruption: str = "gpu"
     run_location: RunLocation = "elsewhere"
-    gives_up_patch: bool = False  # the run has an empty file of patch tasks, and no request
-    is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
-    cutoff: int = 0  # a Unix time under the playbook patch, and otherwise 0
+    gives_up_patch: bool = False  # a run of reboot has an empty file of patch tasks, and no request
+    cutoff: int = 0  # a Unix time; patch takes the hosts whose last patch is older
     is_dry: bool = False
     shows_diff: bool = False
     servers_variable: str = f"{SHARED}servers"  # the one that is in effect
@@ -113,16 +112,11 @@ class Options:
         """Return those of these options that are set."""
         return {name: self.given[name] for name in names if name in self.given}
 
-    @property
-    def typed_playbook(self) -> str:
-        """The playbook that the user has run."""
-        return PATCH if self.is_patch else self.playbook
-
     def variable(self, option: str) -> str:
         """Return the variable that decides an option in this playbook."""
-        return BY_OPTION[option].own_name(self.typed_playbook)
+        return BY_OPTION[option].own_name(self.playbook)
 
     @property
     def restart_switch(self) -> str:
         """The variable for restart_workloads to put into the inventory."""
-        return self.variable("restart_workloads") if self.is_patch else f"{SHARED}restart_workloads"
+        return self.variable("restart_workloads") if self.playbook == PATCH else f"{SHARED}restart_workloads"

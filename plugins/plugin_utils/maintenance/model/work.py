@@ -23,6 +23,7 @@ from .pause_plan import PausePlan
 
 # A drain ends Slurm's claim, holds are judged for the whole host, and the units handle NVIDIA's services.
 RUNNING_KINDS = (POSSIBLE_WORK | CLIENTS) - {Kind.SLURM_JOB}
+NO_UPDATE = Scope(updates_system=False, follows_driver=False)
 
 
 class WorkKind(Flag):
@@ -113,15 +114,15 @@ class Request(NamedTuple):
     name: str = ""
     if_needed: bool = False
     tasks: str = ""
-    updates_system: bool = False
-    updates_driver: bool = False
-    exclude: Sequence[str] = ()
-    cutoff: int = 0  # only under the playbook patch
+    playbook: str = REBOOT
+    # Only patch has these two.
+    scope: Scope = NO_UPDATE
+    cutoff: int = 0
 
     @property
     def is_given(self) -> bool:
         """Whether the run takes more than the hosts with a waiting unit."""
-        return self.if_needed or bool(self.name or self.cutoff)
+        return self.playbook == PATCH or self.if_needed or bool(self.name)
 
     @property
     def has_patch(self) -> bool:
@@ -130,29 +131,16 @@ class Request(NamedTuple):
     @property
     def has_update(self) -> bool:
         """Whether bcd itself installs packages, and not only the site's tasks."""
-        return self.updates_system or self.updates_driver
-
-    @property
-    def scope(self) -> Scope:
-        """What the update may change. Only the playbook patch removes kernels, or goes on without the driver."""
-        is_whole_patch = bool(self.cutoff) and self.updates_system
-        return Scope(
-            updates_system=self.updates_system,
-            follows_driver=self.updates_driver,
-            requires_driver=self.updates_driver and not is_whole_patch,
-            removes_old_kernels=is_whole_patch,
-            exclude=list(self.exclude),
-            playbook=PATCH if self.cutoff else REBOOT,
-        )
+        return self.scope.updates_system or self.scope.follows_driver
 
     def written_into(self, attempt: Attempt) -> Attempt:
         """Return the attempt with this request."""
         return attempt._replace(
             request=self.name,
             tasks=self.tasks,
-            updates_system=self.updates_system,
-            updates_driver=self.updates_driver,
-            is_of_patch_playbook=bool(self.cutoff),
+            updates_system=self.scope.updates_system,
+            updates_driver=self.scope.follows_driver,
+            is_of_patch_playbook=self.playbook == PATCH,
         )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from ....module_utils.system.maintenance.pool_notes import Note
-from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET
+from ....module_utils.system.maintenance.state import REBOOTING, RESET
 from ...sentences import sentences
 from ..model.blocker import DRAIN_ENDED, Blocker, Effect
 from ..model.outcome import WORK
@@ -31,7 +31,7 @@ def judge_unreachable(members: list[Member], notes: Mapping[str, Note], playbook
             if notes.get(member.host, Note()).is_in_maintenance:
                 effect = Effect.FAIL if playbook == RESET else Effect.STOP_POOL
                 blocker = Blocker("LostInMaintenance", effect, sentences(LOST, blocker.cause), "Restore it.")
-                if playbook in (REBOOT, PATCH):
+                if playbook in REBOOTING:
                     blocker = blocker.with_fix(advise_override([member.host], playbook))
             elif is_all_down:
                 blocker = blocker.with_effect(Effect.FAIL).with_outage(ALL_DOWN if len(members) > 1 else "")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from ....module_utils.system.maintenance.state import PATCH
 from ..model.blocker import Blocker, Effect
 from ..model.outcome import Operation
 
@@ -41,7 +40,6 @@ class Plan:
     taken: list[str] = field(default_factory=list)  # the pools of another run
     control_nodes: dict[str, str] = field(default_factory=dict)  # with their scheduler, also outside the run
     is_dry: bool = False
-    is_patch: bool = False  # the run is of that playbook, and `playbook` is "reboot"
     # For the plays
     files: list[str] = field(default_factory=list)  # the site's task files
     alone: list[str] = field(default_factory=list)  # no other host is in progress during their maintenance
@@ -53,11 +51,6 @@ class Plan:
     def queue(self) -> list[str]:
         """The hosts that have an operation, in order."""
         return [host for wave in self.waves for host in wave]
-
-    @property
-    def typed_playbook(self) -> str:
-        """The playbook that the user has run."""
-        return PATCH if self.is_patch else self.playbook
 
     def blockers_with(self, *effects: Effect) -> dict[str, Blocker]:
         """Return the blockers that have one of these effects, by host."""

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 from itertools import chain
 
 from ....module_utils.formats.text import join_first
-from ....module_utils.system.maintenance.state import PATCH, REBOOT
 from ..model.blocker import BUDGET_USED_UP, POOL_BLOCKED, Blocker, Effect
 from ..model.budget import allowed_hosts, parse_limit
 from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
@@ -19,7 +18,7 @@ from .member import Member
 from .order import canary_candidates, order_waves, wave_sizes
 from .plan import Plan, PoolPlan
 
-WORK_NOUNS = {"rollout": "change", "reboot": "reboot", "reset": "reset"}
+WORK_NOUNS = {"rollout": "change", "patch": "patch", "reboot": "reboot", "reset": "reset"}
 EMPTY_IT = "Or end the workloads of the skipped host: it is out of service already."
 
 
@@ -28,7 +27,7 @@ def plan_waves(members: Iterable[Member], playbook: str) -> Plan:
     pools: dict[str, list[Member]] = {}
     for member in members:
         pools.setdefault(member.pool, []).append(member)
-    plan = Plan(REBOOT, is_patch=True) if playbook == PATCH else Plan(playbook)
+    plan = Plan(playbook)
     for name, hosts in pools.items():
         _add_pool(plan, name, hosts)
     hosts = list(chain(*pools.values()))
@@ -64,7 +63,7 @@ def _add_pool(plan: Plan, name: str, members: list[Member]) -> None:
     if culprit and culprit.blocker:
         of_pool = _blocked_by(culprit, culprit.blocker)
     elif len(lasting) >= budget:
-        of_pool = budget_used_up(name, lasting, budget, plan.typed_playbook)
+        of_pool = budget_used_up(name, lasting, budget, plan.playbook)
 
     operations = _assign_operations(plan, targets, of_pool, allows_exempt=culprit is None)
     free_budget = budget - len(lasting)

@@ -52,7 +52,7 @@ def readiness_timeouts(options: Options) -> dict[str, Any]:
     return {
         "stable_time": options.verification.stable_time,
         "ready_timeout": options.verification.ready_timeout,
-        "playbook": options.typed_playbook,
+        "playbook": options.playbook,
         "needs_mounts": MOUNTS not in options.verification.ignore_lost,
         "needs_servers": SERVERS not in options.verification.ignore_lost,
         "needs_clients": CLIENTS not in options.verification.ignore_lost,

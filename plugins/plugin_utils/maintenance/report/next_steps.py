@@ -16,7 +16,7 @@ from collections.abc import Collection, Mapping, Sequence
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY, own_settings
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
-from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, NextRun
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, REBOOTING, RESET, ROLLOUT, NextRun
 from ...command_line import is_launched
 from ...next_command import (
     describe_arguments,
@@ -83,8 +83,7 @@ class NextSteps:
         self.summary = summary
         self.argv = argv
         self.playbook = summary.plan.playbook
-        self.typed_playbook = summary.plan.typed_playbook
-        self.own_playbooks = (REBOOT, PATCH) if summary.plan.is_patch else (self.playbook,)  # which its command serves
+        self.own_playbooks = REBOOTING if self.playbook == PATCH else (self.playbook,)  # which its command serves
         self.targets = summary.plan.pool_of.keys()
         blockers = summary.skipped | summary.waiting | summary.failed
         self.controllers = _blocked_controllers(blockers)
@@ -124,7 +123,7 @@ class NextSteps:
             command = repeat_command(self.argv, "bcd_reset_gpus=all")
             return f"to reset all GPUs of {first_names(list(self.targets))} anyway, run {command}"
         hosts = [host for host in self.targets if host not in plan_summary.local]
-        if self.typed_playbook != REBOOT or not hosts or IF_NEEDED in self.argv:
+        if self.playbook != REBOOT or not hosts or IF_NEEDED in self.argv:
             return ""
         verb = VERBS[PATCH if plan_summary.has_patch else REBOOT]
         return f"to {verb} {first_names(hosts)} anyway, run {self._new_request(hosts)}"
@@ -153,7 +152,7 @@ class NextSteps:
         needs_other_patch = host in self.blockers and self.blockers[host].code == OTHER_PATCH
         if plan_summary.has_patch and (needs_other_patch or host in plan_summary.other_drains):
             return False
-        if self.playbook == REBOOT and run.playbook == RESET and self._settings_of(host):
+        if self.playbook in REBOOTING and run.playbook == RESET and self._settings_of(host):
             return True  # the reboot that takes the place of its reset lacks only those
         is_own = run.playbook in self.own_playbooks and IF_NEEDED not in run.settings
         return is_own and (host in self.targets or RETRY in run.settings)
@@ -163,18 +162,18 @@ class NextSteps:
         closed = self.summary.plan_summary.closed_windows
         due = {host for host, operation in plan.operations.items() if operation == WORK}
         in_window = due.difference(closed)
-        purpose = f"{VERBS[self.typed_playbook]} {number_of_hosts(len(in_window or due))}" if due else "begin"
+        purpose = f"{VERBS[self.playbook]} {number_of_hosts(len(in_window or due))}" if due else "begin"
         if closed and in_window:
             purpose += " whose window is open"
         wait = "wait until the window is open, and " if closed and not in_window else ""
         return f"this was a dry run. To {purpose}, {wait}run {self._without_dry_run()}"
 
     def _begin_now(self) -> list[str]:
-        command = self._without_dry_run(f"bcd_{self.typed_playbook}_window={ALWAYS}")
+        command = self._without_dry_run(f"bcd_{self.playbook}_window={ALWAYS}")
         return [f"Or, to ignore the window, run {command}"] if self.summary.plan_summary.closed_windows else []
 
     def _without_dry_run(self, *settings: str) -> str:
-        switch = f"bcd_{self.typed_playbook}_dry_run" if self.summary.plan_summary.has_dry_run_variable else ""
+        switch = f"bcd_{self.playbook}_dry_run" if self.summary.plan_summary.has_dry_run_variable else ""
         return repeat_without_dry_run(self.argv, self._own([*self.shared, *settings]), switch)
 
     def _continue(self) -> list[str]:
@@ -203,7 +202,7 @@ class NextSteps:
         summary = self.summary
         steps = []
         if due := summary.notes.get(NEEDS_REQUEST, {}).keys() - summary.next_runs.keys():
-            playbook = REBOOT if self.playbook == RESET else self.typed_playbook
+            playbook = REBOOT if self.playbook == RESET else self.playbook
             command = self._command(playbook, [IF_NEEDED], sorted(due))
             steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
         if hosts := list(summary.notes.get(NEEDS_SPEC, ())):
@@ -216,7 +215,7 @@ class NextSteps:
             steps.append(f"to have later runs patch {names}, put that bcd_patch_since into the inventory files.")
         if incomplete := list(summary.notes.get(NOT_FULLY_PATCHED, ())):
             again = repeat_command(self.argv, limit=self._limit(incomplete))
-            command = again if summary.plan.is_patch else self._new_request(incomplete)
+            command = again if self.playbook == PATCH else self._new_request(incomplete)
             steps.append(f"for {first_names(incomplete)}, apply the fix above, and run {command}")
         handled = {*incomplete, *self.blockers, *self.controllers, *self.to_reboot, *summary.plan.operations}
         if hosts := sorted({*summary.notes.get(NOT_PATCHED, ()), *(summary.overdue.keys() - handled)}):
@@ -226,7 +225,7 @@ class NextSteps:
     def _new_request(self, hosts: Sequence[str]) -> str:
         """Return the command with a request that no host has finished yet, and that is for only these."""
         name = ONE_OFF + time.strftime("%Y-%m-%dT%H:%M", time.gmtime(self.now))
-        return repeat_command(self.argv, f"bcd_{self.typed_playbook}_request={name}", limit=self._limit(hosts))
+        return repeat_command(self.argv, f"bcd_{self.playbook}_request={name}", limit=self._limit(hosts))
 
     def _reboot_lead(self, hosts: Collection[str]) -> str:
         """Return the words before a command that reboots on need. On the controller, it can only verify."""
@@ -254,7 +253,7 @@ class NextSteps:
         if self.summary.plan_summary.has_patch:
             command = shell_command(self.argv, PATCH, "bcd_patch_unattended=false", CARRIED, host)
             return f"{step} Or, in a shell on that host, run {command}"
-        return f"{step} Or reboot it yourself." if self.playbook == REBOOT else step
+        return f"{step} Or reboot it yourself." if self.playbook in REBOOTING else step
 
     def _remedy_steps(self, hosts: Sequence[str]) -> list[str]:
         """Return one command for each group of hosts with the same remedy."""
@@ -326,13 +325,13 @@ class NextSteps:
         return not (IF_NEEDED in run.settings or run.needs_repair)
 
     def _alternatives(self) -> list[str]:
-        prefix = f"bcd_{self.typed_playbook}_"
+        prefix = f"bcd_{self.playbook}_"
         offered = {option for blocker in self.blockers.values() for option in blocker.remedy.alternatives}
         lines = []
         for option, purpose in PURPOSES.items():
             if option in offered:
                 lines.append(f"Or, to {purpose}, run {self._repeat(f'{prefix}{option}=true')}")
-        lines += self._overrides() if self.playbook == REBOOT else self._without_culprits()
+        lines += self._overrides() if self.playbook in REBOOTING else self._without_culprits()
         if self.awaits_window:
             lines.append(f"Or, to begin now, run {self._repeat(f'{prefix}window={ALWAYS}')}")
         if restorable := [host for host in self.restorable if host in self.targets]:
@@ -350,7 +349,7 @@ class NextSteps:
         stopped = [host for host, it in self.summary.skipped.items() if it.code in (POOL_STOPPED, POOL_BLOCKED)]
         for name in {plan.pool_of[host] for host in stopped}.difference(plan.taken):
             if hosts := [host for host in stopping if plan.pool_of[host] == name]:
-                pools[advise_override(hosts, self.typed_playbook).remedy.override] = name
+                pools[advise_override(hosts, self.playbook).remedy.override] = name
         lines = []
         for override in sorted(pools.keys() - {""}):
             pool = self.summary.pools[pools[override]]
@@ -358,7 +357,7 @@ class NextSteps:
             lasting = len(pool.unavailable.keys() - returning)
             lead = "run"
             if lasting >= pool.budget:
-                budget = f"bcd_{self.typed_playbook}_max_unavailable"
+                budget = f"bcd_{self.playbook}_max_unavailable"
                 lead = f"raise {budget} to {lasting + 1} in the inventory files, and run"
             hosts = override.partition("=")[2].split(",")
             lines.append(f"Or, if the fault is only in {first_names(hosts)}, {lead} {self._repeat(override)}")
@@ -389,7 +388,7 @@ class NextSteps:
         A rollout, a reboot and a timer pass over those. By hand, patch would install whatever has appeared since, and
         reset would reset the named GPUs again.
         """
-        is_repeatable = self.is_unattended or self.typed_playbook in (ROLLOUT, REBOOT)
+        is_repeatable = self.is_unattended or self.playbook in (ROLLOUT, REBOOT)
         return [] if is_repeatable else self._limit(self.unfinished)
 
     def _limit(self, hosts: Sequence[str]) -> list[str]:
@@ -397,7 +396,7 @@ class NextSteps:
         return [] if self.targets == set(hosts) else list(hosts)
 
     def _own(self, settings: Sequence[str]) -> list[str]:
-        return own_settings(self.typed_playbook, settings)
+        return own_settings(self.playbook, settings)
 
     def _repeat_for(self, limit: Sequence[str], *settings: str) -> str:
         """Return this run's command with another limit, if any. Names and remedies reach no host outside the run."""
@@ -421,7 +420,7 @@ class NextSteps:
         ):  # a job's survey or a site's play chose them
             limit = hosts
         argv = self.argv if self.targets >= set(hosts) else _without_names(self.argv)
-        carried = CARRIED if playbook in (*ALL, PATCH) else ()
+        carried = CARRIED if playbook in ALL else ()
         more = [*own_settings(playbook, settings), *self._widened(limit)]
         return repeat_with_playbook(argv, playbook, more, carried, limit)
 

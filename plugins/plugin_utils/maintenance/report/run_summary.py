@@ -156,14 +156,16 @@ class RunSummary:
 
     def statistics(self) -> dict[str, Any]:
         """Return the data for Ansible's statistics, whose keys are public."""
+        of_reboots = {
+            "rebooted": self.changed,
+            "proved": [host for host in self.verified if not self.outcomes[host].gpu_failures],
+            "overdue": self.overdue,
+            "not_patched": self.not_patched,
+        }
         lists: dict[str, dict[str, Any]] = {
             "rollout": {"changed": self.changed, "rolled_back": self.rolled_back},
-            "reboot": {
-                "rebooted": self.changed,
-                "proved": [host for host in self.verified if not self.outcomes[host].gpu_failures],
-                "overdue": self.overdue,
-                "not_patched": self.not_patched,
-            },
+            "patch": of_reboots,
+            "reboot": of_reboots,
             "reset": {"reset": self.verified},
         }
         return {

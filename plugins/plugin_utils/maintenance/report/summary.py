@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from ....module_utils.system.maintenance.state import REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOTING
 from ...sentences import sentences
 from ..model.blocker import POOL_BLOCKED, POOL_STOPPED, Blocker
 from ..model.names import first_names
@@ -17,7 +17,7 @@ from ..stages.losses import NOT_BACK
 from .lines import ALL_IS_WELL, Paragraph, describe_groups
 from .run_summary import RunSummary
 
-PAST_TENSE = {"rollout": "changed", "reboot": "rebooted", "reset": "reset"}
+PAST_TENSE = {"rollout": "changed", "patch": "rebooted", "reboot": "rebooted", "reset": "reset"}
 
 
 def summarize(summary: RunSummary) -> list[Paragraph]:
@@ -61,8 +61,8 @@ def _name_containers(names: Sequence[str]) -> str:
 
 def _describe_changes(summary: RunSummary) -> list[Paragraph]:
     verb = PAST_TENSE[summary.plan.playbook]
-    done = summary.changed if summary.plan.playbook == REBOOT else summary.verified
-    patched = [host for host in done if summary.plan.is_patch and summary.outcomes[host].is_patched]
+    done = summary.changed if summary.plan.playbook in REBOOTING else summary.verified
+    patched = [host for host in done if summary.plan.playbook == PATCH and summary.outcomes[host].is_patched]
     faulty = {host for host in summary.verified if summary.outcomes[host].gpu_failures}
     groups = {}
     for work, hosts in {"Patched": patched, verb.capitalize(): [host for host in done if host not in patched]}.items():

@@ -14,6 +14,7 @@ from ....module_utils.engine.lease import SECONDS as LEASE_SECONDS
 from ....module_utils.engine.unit_names import MIG_LAYOUT
 from ....module_utils.system.maintenance import rollout_record as phases
 from ....module_utils.system.maintenance.patch_watch import DAY
+from ....module_utils.system.maintenance.state import PATCH
 from ...variables import InvalidVariable
 from ..decide.availability import (
     borrowed_drain,
@@ -244,11 +245,11 @@ def _stays_drained_for_window(options: Options, decision: Decision) -> bool:
 
 def _with_dates(member: Member, facts: Facts, options: Options) -> Member:
     """Return the host with the dates by which a pool with kept drains orders its queue."""
-    if options.patch.request or options.cutoff:
+    if options.patch.request or options.playbook == PATCH:
         record = facts.stored.patch
         patched_at = max(record.complete_as_of.any_patch, record.last.verified_at) or record.requests.finished_at
         last_round = record.requests.last
-        if options.cutoff:
+        if options.playbook == PATCH:
             last_round = str(period_start(options.patch.every or "month", patched_at))
         member = member._replace(last_request=last_round, patched_at=patched_at)
     drain = facts.maintenance.waiting

@@ -118,7 +118,7 @@ class HostRunner:
             return Admission("leave", blocker=pool.stop_blocker)
         peers = [self.ledger.rechecked(host)._replace(role=self.plan.control_nodes[host]) for host in self._peers()]
         notes = self.ledger.notes(self.pool).hosts
-        blocker = peer_blocker(self.ledger.entry(self.host).member, peers, notes, self.plan.typed_playbook)
+        blocker = peer_blocker(self.ledger.entry(self.host).member, peers, notes, self.plan.playbook)
         return Admission("leave", blocker=blocker) if blocker else GO
 
     def _run(self, operation: Operation) -> Next:

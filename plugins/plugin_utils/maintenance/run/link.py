@@ -28,10 +28,9 @@ from .machines import check_answer
 
 # A rollout never forces a worker out of its cluster.
 # The plan after a reboot applies nothing, so it has no generation.
-WITHOUT = {
-    "rollout": ["force_leave", "only", "keep_units"],
-    "reboot": ["force_leave", "only", "keep_units", "generation", "allow_older_generation"],
-}
+NOT_IN_ROLLOUT = ["force_leave", "only", "keep_units"]
+NOT_AFTER_REBOOT = [*NOT_IN_ROLLOUT, "generation", "allow_older_generation"]
+WITHOUT = {"rollout": NOT_IN_ROLLOUT, "patch": NOT_AFTER_REBOOT, "reboot": NOT_AFTER_REBOOT}
 
 
 class ActionLink:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.patch_watch import DAY
-from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT
+from ....module_utils.system.maintenance.state import REBOOTING, ROLLOUT
 from ...roles.maintenance_settings import ChangeOptions, DrainOptions, PoolOptions
 from ...sentences import sentences
 from ..decide.overdue import describe_long_skip
@@ -315,7 +315,7 @@ def _new_pool(name: str, plan: Plan, entries: list[Entry], replicas: list[str], 
         operations,
         planned.allowed,
         planned.free_budget,
-        playbook=plan.typed_playbook,
+        playbook=plan.playbook,
         canary=planned.canary,
         soak=max(PoolOptions(entry.options).soak for entry in entries),
         unavailable=dict(planned.unavailable),
@@ -349,7 +349,7 @@ def _returned_by_unfinished_runs(entries: list[Entry]) -> list[str]:
 def _ignored_failures(playbook: str, entries: list[Entry], history: PoolHistory) -> list[str]:
     """Return the ignored hosts with a failed patch or, in a reboot, with unverified work."""
     failed = {entry.member.host for entry in entries if entry.canary_state.has_failed_patch}
-    if playbook == REBOOT:
+    if playbook in REBOOTING:
         failed |= {entry.member.host for entry in entries if entry.member.has_unverified_work}
     return [host for host in history.ignored if host in failed]
 

@@ -9,7 +9,7 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import Note
-from ....module_utils.system.maintenance.state import PATCH, REBOOT
+from ....module_utils.system.maintenance.state import REBOOTING
 from ...roles.maintenance_settings import PatchOptions, PoolOptions
 from ..model.blocker import Blocker, Effect
 from ..model.canary_state import CanaryState
@@ -93,7 +93,7 @@ def _is_ignored_by_note(entry: Entry, note: Note, playbook: str) -> bool:
     """Return whether a host that answers has a failure which the pool's notes say to ignore."""
     if not (entry.member.is_probed and note.is_ignored):
         return False
-    return entry.canary_state.has_failed or (playbook in (REBOOT, PATCH) and _has_failed_otherwise(entry.member))
+    return entry.canary_state.has_failed or (playbook in REBOOTING and _has_failed_otherwise(entry.member))
 
 
 def _lacks_saved_override(entry: Entry) -> bool:

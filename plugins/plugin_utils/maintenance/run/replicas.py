@@ -41,7 +41,7 @@ def note_outcomes(ledger: Ledger, summary: RunSummary, now: float) -> list[str]:
                 notes.note_wait(ledger.entry(host), summary.waits.get(host, ""), now)
             if host not in summary.waiting:  # a closed window may come between two skips
                 is_skipped = host in summary.left_undone
-                notes.note_skip(ledger.entry(host), summary.plan.typed_playbook, now, is_skipped=is_skipped)
+                notes.note_skip(ledger.entry(host), summary.plan.playbook, now, is_skipped=is_skipped)
         if not notes.is_saved:
             ledger.write("notes", name, vars(notes))
             replicas += notes.replicas

@@ -15,6 +15,7 @@ from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
 from ..decide.situation import Moment
 from ..decide.work.change import find_change
+from ..decide.work.patch import find_patch
 from ..decide.work.reboot import find_reboot
 from ..decide.work.reset import find_reset
 from ..model.blocker import Blocker, Effect
@@ -25,12 +26,13 @@ from ..model.parse_facts import parse_facts
 from ..model.work import Work
 from ..remote.host import RemoteHost, client_selection
 from ..remote.stops import Displaced, OutsideWindow
-from ..stages.assess import assess_change, assess_reboot, assess_reset
+from ..stages.assess import assess_change, assess_patch, assess_reboot, assess_reset
 from ..stages.canary import save_fault
 from ..stages.context import Context
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
 from ..stages.watch import update_watch
+from .patch import run_patch
 from .reboot import run_reboot
 from .reset import run_reset
 from .rollout import run_rollout
@@ -46,6 +48,7 @@ class Procedure(NamedTuple):
 
 PROCEDURES = {
     "rollout": Procedure(find_change, assess_change, run_rollout),
+    "patch": Procedure(find_patch, assess_patch, run_patch),
     "reboot": Procedure(find_reboot, assess_reboot, run_reboot),
     "reset": Procedure(find_reset, assess_reset, run_reset),
 }

@@ -1,16 +1,16 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One host's reboot: drain it, patch it on request, reboot it, apply the units that waited, verify and return it."""
+"""One host's reboot, and the parts of it that a patch shares."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
 
-from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT, PATCHED, REBOOT_BY_HAND, PatchRecord
+from ....module_utils.system.maintenance.patch_record import PATCHED, PatchRecord
 from ....module_utils.system.maintenance.patch_watch import DAY
-from ....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, Need, NextRun
+from ....module_utils.system.maintenance.state import PATCH, REBOOTING, RESET, Need, NextRun
 from ....module_utils.system.maintenance.updates import missing
 from ..decide.availability import borrowed_drain
 from ..decide.canary_state import has_failed_patch, needs_recovery_reboot
@@ -23,9 +23,7 @@ from ..model.blocker import (
     CANARY_FAILED,
     GPU_STILL_UNHEALTHY,
     NEEDS_OTHER_RUN,
-    PACKAGES_UNAVAILABLE,
     UNREACHABLE,
-    UPDATE_FAILED,
     Blocker,
     Effect,
 )
@@ -36,86 +34,75 @@ from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
 from ..remote.stops import OutsideWindow, Stop
 from ..stages.baseline import record_baseline, record_start
+from ..stages.canary import require_canary
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
 from ..stages.patch import (
-    check_updates,
     finish_request,
     has_no_working_gpu,
     patch_host,
     record_request,
     require_causes_gone,
+    run_patch_tasks,
 )
-from ..stages.pause import await_idle, keep_paused, pause_clients
+from ..stages.pause import await_idle, pause_clients
 from ..stages.reboot import REBOOT_AGAIN, apply_awaited_units, reboot_host, run_for_unconverged
 from ..stages.release import Returned, hand_over, release_unchanged, return_to_service
 from ..stages.retest import postpone_retest, recent_failure
 from ..stages.verify import require_recovery, verify_host
 
-WITHOUT_PATCH = {"request": "", "patch_tasks": "", "update_system": False, "update_driver": False}
+WITHOUT_PATCH = {"request": "", "patch_tasks": ""}
 
 
 def run_reboot(context: Context, decision: Decision, operation: Operation) -> Outcome:
-    """Maintain the host. If it is unchanged, a timer waits for a package source that is down."""
-    outcome = _run_sequence(context, decision, operation)
-    blocker = outcome.blocker
-    if blocker is None or blocker.code != PACKAGES_UNAVAILABLE:
+    """Drain the host, run the site's patch tasks on request, reboot it, and verify it."""
+    if outcome := end_without_work(context, decision, operation):
         return outcome
-    if context.options.pool.unattended and blocker.effect is Effect.FAIL and not blocker.remedy.first_run:
-        return outcome._replace(blocker=blocker.with_effect(Effect.WAIT))
-    return outcome._replace(blocker=blocker._replace(code=UPDATE_FAILED))
+    try:
+        raise_blocker(decision.blocker)
+        _check_tasks(context, is_drained=False)
+        context.require(Moment.DISRUPTION)
+    except Stop as stop:
+        return end_before_drain(context, decision, stop.blocker)
+    if failure := check_repair(context):
+        return failure
+
+    try:
+        rejected_pods = drain_host(context)
+        _check_tasks(context, is_drained=True)
+        record, facts = pause_and_record(context)
+    except Stop as stop:
+        return end_drain(context, stop.blocker, stop.jobs)
+
+    if WorkKind.PATCH in context.work.kinds:
+        try:
+            record = patch_host(context, facts, run_patch_tasks)
+            facts = await_idle(context)
+        except Stop as stop:
+            return fail_after_change(context, stop.blocker)
+    return reboot_and_verify(context, facts, record, rejected_pods)
 
 
-def _run_sequence(context: Context, decision: Decision, operation: Operation) -> Outcome:
+def _check_tasks(context: Context, *, is_drained: bool) -> None:
+    """Raise Stop if the site's patch tasks have failed on the host's canary."""
+    if WorkKind.PATCH in context.work.kinds:
+        require_canary(context, None, waits=is_drained)
+
+
+def end_without_work(context: Context, decision: Decision, operation: Operation) -> Outcome | None:
+    """Return the outcome of a host that does not answer, or that only has an earlier run to finish."""
     if error := context.start.probe_error:
         effect = Effect.SKIP if operation == WORK else Effect.STOP_POOL
         return Outcome(Blocker(UNREACHABLE, effect, error), is_unavailable=True)
     if recorded := recent_failure(context):
         return _still_unverified(context, recorded)
-    if operation != WORK:
-        return _finish_earlier_run(context, decision, operation)
-    try:
-        raise_blocker(decision.blocker)
-        check_updates(context, is_drained=False)
-        context.require(Moment.DISRUPTION)
-    except Stop as stop:
-        return _end_before_drain(context, decision, stop.blocker)
-    if context.work.reboot.repeats_patch and (failure := _check_repair(context)):
-        return failure
-    return _drain_and_reboot(context)
+    return None if operation == WORK else _finish_earlier_run(context, decision, operation)
 
 
-def _drain_and_reboot(context: Context) -> Outcome:
-    try:
-        rejected_pods = drain_host(context)
-        check_updates(context, is_drained=True)  # hours may have passed
-        record_start(context, context.work.reboot.units)
-        record_baseline(context, context.start.stored.applied)
-        record, facts = _pause_and_record(context)
-    except Stop as stop:
-        if stop.blocker.code in (UPDATE_FAILED, PACKAGES_UNAVAILABLE) and _continues_timers_drain(context):
-            outcome = _end_drain(context, stop.blocker, "its updates")
-            return outcome._replace(blocker=stop.blocker) if outcome.keeps_drain else outcome
-        return _end_drain(context, stop.blocker, stop.jobs)
-
-    patched = None
-    try:
-        if WorkKind.PATCH in context.work.kinds:
-            record = patch_host(context, facts)
-            facts = await_idle(context)
-            if context.options.is_local:
-                return _leave_reboot_to_operator(context, record)
-        if record and record.attempt.has_installed:
-            patched = facts
-        reboot_host(context, facts, _purpose(record, facts))
-        return _verify_and_return(context, WORK, record, rejected_pods)
-    except Stop as stop:
-        keep_out(context)  # someone may have returned it to service meanwhile
-        return _failed(context, stop.blocker, patched, is_cordoned=context.cordons, is_drained=context.drains_slurm)
-
-
-def _pause_and_record(context: Context) -> tuple[PatchRecord | None, Facts]:
-    """Pause the clients and record a requested reboot. Return that record, and facts by which the work may begin."""
+def pause_and_record(context: Context) -> tuple[PatchRecord | None, Facts]:
+    """Pause the clients of a drained host, and record its work. Return a request's record, and fresh facts."""
+    record_start(context, context.work.reboot.units)
+    record_baseline(context, context.start.stored.applied)
     facts = _await_go_ahead(context)
     pause_clients(context)
     record = record_request(context)
@@ -124,16 +111,28 @@ def _pause_and_record(context: Context) -> tuple[PatchRecord | None, Facts]:
     return record, facts
 
 
-def _leave_reboot_to_operator(context: Context, record: PatchRecord) -> Outcome:
-    context.host.save_patch(record._replace(attempt=record.attempt._replace(is_reboot_manual=True)))
-    keep_paused(context)
-    return Outcome(Blocker(AWAITS_REBOOT, Effect.WAIT, REBOOT_BY_HAND), is_unavailable=True)
+def reboot_and_verify(
+    context: Context, facts: Facts, record: PatchRecord | None, rejected_before: Sequence[str]
+) -> Outcome:
+    """Reboot a host that is idle by these facts, and return it to service if it passes its verification."""
+    try:
+        reboot_host(context, facts, _purpose(record, facts))
+        return _verify_and_return(context, WORK, record, rejected_before)
+    except Stop as stop:
+        return fail_after_change(context, stop.blocker, facts if record and record.attempt.has_installed else None)
 
 
-def _end_before_drain(context: Context, decision: Decision, blocker: Blocker) -> Outcome:
+def fail_after_change(context: Context, blocker: Blocker, patched: Facts | None = None) -> Outcome:
+    """Keep a host that this run has changed out of service. `patched` are its facts if it has had a patch."""
+    keep_out(context)  # someone may have returned it to service meanwhile
+    return _failed(context, blocker, patched, is_cordoned=context.cordons, is_drained=context.drains_slurm)
+
+
+def end_before_drain(context: Context, decision: Decision, blocker: Blocker) -> Outcome:
+    """Return the outcome of a host that is refused before this run has drained it."""
     if blocker.code == CANARY_FAILED:
         return _refuse_patch(context, decision, blocker)
-    if decision.is_ready and _continues_timers_drain(context):  # a mirror's bad hour must not undo days of it
+    if decision.is_ready and continues_timers_drain(context):  # a mirror's bad hour must not undo days of it
         return Outcome(blocker, is_unavailable=True, keeps_drain=True)
     return _leave_untouched(context, decision, blocker)
 
@@ -152,7 +151,7 @@ def _refuse_patch(context: Context, decision: Decision, refusal: Blocker) -> Out
     return outcome._replace(is_patched=False)
 
 
-def _continues_timers_drain(context: Context) -> bool:
+def continues_timers_drain(context: Context) -> bool:
     """Return whether an earlier run has kept the host drained, and a later one will follow by itself."""
     options = context.options
     return bool(context.start.maintenance.waiting) and options.pool.unattended and options.drain.keep_draining
@@ -198,8 +197,10 @@ def _finish_earlier_run(context: Context, decision: Decision, operation: Operati
         return _still_unverified(context, stop.blocker)
 
 
-def _check_repair(context: Context) -> Outcome | None:
+def check_repair(context: Context) -> Outcome | None:
     """Return the failure of a patched host that is still broken, and that a timer would otherwise reboot hourly."""
+    if not context.work.reboot.repeats_patch:
+        return None
     try:
         pause_clients(context)
         verify_host(context, units=apply_awaited_units(context, may_reboot=False).units)
@@ -223,7 +224,7 @@ def _verify_and_return(
     """Return the outcome of a host that has rebooted. Raises Stop unless it passes its verification."""
     start = context.start
     earlier = start.maintenance
-    if earlier.needs_recovery and earlier.begun_by != REBOOT:
+    if earlier.needs_recovery and earlier.begun_by not in REBOOTING:
         require_recovery(context, "reboot")
     if earlier.has_partial_change:
         return _hand_over_to_rollout(context, record)
@@ -303,11 +304,11 @@ def _leave_untouched(context: Context, decision: Decision, blocker: Blocker | No
     """End the maintenance before the drain. An earlier run's drain ends too, if it may."""
     may_release = context.work.unfinished_work.needs_release and not decision.stays_unavailable
     if may_release or Need.PATCH in context.start.maintenance.needs:
-        return _end_drain(context, blocker)
+        return end_drain(context, blocker)
     return Outcome(blocker, is_unavailable=bool(decision.unavailable))
 
 
-def _end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Outcome:
+def end_drain(context: Context, blocker: Blocker | None, jobs: str = "") -> Outcome:
     """Return a host that this run has not rebooted to service, unless an earlier run has left it unverified."""
     earlier = context.start.maintenance
     if Need.PATCH in earlier.needs:

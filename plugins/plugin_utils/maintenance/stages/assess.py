@@ -14,8 +14,8 @@ from ....module_utils.tenants.model import Kind
 from ....module_utils.tenants.table import GUESTS, LOCAL_WORK
 from ...roles.maintenance_settings import DrainOptions
 from ..decide.work.change import find_change
-from ..decide.work.patch import is_before_cutoff
-from ..decide.work.reboot import find_reboot, request_for
+from ..decide.work.patch import find_patch, is_before_cutoff, patch_request
+from ..decide.work.reboot import find_reboot
 from ..decide.work.reset import find_reset
 from ..model.facts import Facts
 from ..model.options import Options, Section
@@ -78,19 +78,29 @@ def rollback_check(facts: Facts, change: Change, options: Options) -> dict[str, 
 
 
 def assess_reboot(host: RemoteHost, facts: Facts, options: Options, _operation: Operation) -> Work:
-    """Return the reboot playbook's work. With `again`, a plan shows whether the last reboot was enough."""
-    repeats_reboot = False
-    if options.boot.again and facts.boot.rebooted_for and not facts.boot.reasons:
-        plan = plan_units(host, list(facts.boot.rebooted_for), facts, has_section=options.section.is_given)
-        repeats_reboot = bool(plan.get("reboot_required"))
-    return find_reboot(facts, options, repeats_reboot=repeats_reboot, reading=_read_updates(host, facts, options))
+    """Return the reboot playbook's work."""
+    return find_reboot(facts, options, repeats_reboot=_repeats_reboot(host, facts, options))
+
+
+def assess_patch(host: RemoteHost, facts: Facts, options: Options, _operation: Operation) -> Work:
+    """Read the host's updates, and return the patch playbook's work."""
+    repeats_reboot = _repeats_reboot(host, facts, options)
+    return find_patch(facts, options, repeats_reboot=repeats_reboot, reading=_read_updates(host, facts, options))
+
+
+def _repeats_reboot(host: RemoteHost, facts: Facts, options: Options) -> bool:
+    """Return whether the run has `again`, and a plan shows that the last reboot was not enough."""
+    if not options.boot.again or not facts.boot.rebooted_for or facts.boot.reasons:
+        return False
+    plan = plan_units(host, list(facts.boot.rebooted_for), facts, has_section=options.section.is_given)
+    return bool(plan.get("reboot_required"))
 
 
 def _read_updates(host: RemoteHost, facts: Facts, options: Options) -> Reading:
     """Refresh the index of a host that the playbook patch may take. An unfinished patch is due in any case."""
-    request = request_for(facts, options)
+    request = patch_request(facts, options)
     is_in_maintenance = facts.other_run or not (facts.maintenance.is_verifiable or options.is_dry)
-    if is_in_maintenance or not (request.updates_system and is_before_cutoff(facts, request)):
+    if is_in_maintenance or not (request.scope.updates_system and is_before_cutoff(facts, request)):
         return NO_READING
     try:
         if options.is_dry:

@@ -12,7 +12,7 @@ from typing import Any
 from ....module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ....module_utils.formats.option_names import rename_options
 from ....module_utils.system.maintenance.abilities import to_abilities
-from ....module_utils.system.maintenance.state import REBOOT
+from ....module_utils.system.maintenance.state import REBOOTING
 from ....module_utils.system.maintenance.unverified import Baseline, failed_tests
 from ..decide.canary_state import has_failed_patch
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
@@ -42,7 +42,7 @@ def run_gpu_test(context: Context) -> None:
     is_reboot = WorkKind.REBOOT in context.work.kinds  # which lets pods, holds and servers return with the boot
     is_idle = context.work.needs_drain and not is_reboot
     given = _test_options(context.options, is_idle=is_idle)
-    if context.options.playbook == REBOOT and _has_expectations(given):
+    if context.options.playbook in REBOOTING and _has_expectations(given):
         given = _without_unmet_expectations(context, given)
     attempt = partial(_attempt, context, given, started=host.clock(), is_idle=is_idle)
     timeout = max(VALIDATOR_SECONDS, context.options.verification.ready_timeout)

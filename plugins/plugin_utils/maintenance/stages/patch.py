@@ -5,10 +5,8 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
+from collections.abc import Callable
 
-from ....module_utils.engine.unit_names import NVIDIA_DRIVER
-from ....module_utils.formats.playbook_commands import IF_NEEDED
 from ....module_utils.system.boot.reboot_causes import KERNEL
 from ....module_utils.system.maintenance.patch_record import (
     PATCHED,
@@ -18,14 +16,11 @@ from ....module_utils.system.maintenance.patch_record import (
     CanaryResult,
     PatchRecord,
 )
-from ....module_utils.system.maintenance.state import REBOOT, ROLLOUT, NextRun
-from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
+from ....module_utils.system.maintenance.updates import LeftOut, Versions
 from ...sentences import sentences
 from ..decide.canary_state import NO_WORKING_GPU, verified_versions
 from ..decide.patch_result import (
-    ONLY_DRIVER,
     finished_record,
-    left_by_driver_update,
     unused_kernel,
     with_locked_kernel,
     without_unused_kernel,
@@ -33,63 +28,16 @@ from ..decide.patch_result import (
 from ..decide.regressions import symptoms
 from ..decide.rollback_advice import versions_to_boot
 from ..decide.situation import Moment
-from ..decide.work.patch import refuse_undeclared_driver
 from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
 from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect, Reason
 from ..model.facts import Facts
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
-from .assess import plan_units
-from .canary import hold_reboot, require_canary
+from .canary import hold_reboot
 from .context import Context
 from .pause import pause_clients
 from .reboot import REBOOT_AGAIN, STILL_DUE
 from .verify import without_advice
-
-
-def check_updates(context: Context, *, is_drained: bool) -> None:
-    """Raise Stop unless the requested updates may be installed. A drained host also waits for their canary."""
-    if WorkKind.PATCH not in context.work.kinds:
-        return
-    versions = _predict_versions(context)
-    if versions:
-        stop_if(refuse_undeclared_driver(context.start, context.options, versions["driver"]), "UpdateFailed")
-    require_canary(context, versions, waits=is_drained)
-
-
-def _predict_versions(context: Context) -> Versions | None:
-    """Download the update. Return its kernel and driver, or None if only the site's tasks can change them."""
-    request = context.work.reboot.request
-    if not request.has_update:
-        return None
-    try:
-        updates = context.host.current_updates(request.scope, downloads=True)
-    except Stop as stop:
-        raise Stop(stop.blocker.after_run(_run_before_update(context))) from None
-    return updates["versions"] if request.updates_system or updates["changes"] else None
-
-
-def _is_unhealthy(facts: Facts) -> bool:
-    """Return whether the GPUs need the reboot, which must not wait for an update."""
-    causes = reboot_causes(facts)
-    return bool(facts.maintenance.recovery_action) or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes
-
-
-def _run_before_update(context: Context) -> NextRun | None:
-    """Return the reboot of a sick host, or the rollout of a required driver that the host has accepted and lacks."""
-    reboot = context.work.reboot
-    requires_driver = reboot.request.scope.requires_driver
-    without_update = []
-    if reboot.request.updates_system and not reboot.open_record:
-        without_update += ["bcd_reboot_request=", "bcd_reboot_update_system=false"]
-    if requires_driver:
-        without_update.append("bcd_reboot_update_driver=false")
-    if without_update and _is_unhealthy(context.start):
-        return NextRun(REBOOT, [IF_NEEDED, *without_update])
-    if not requires_driver:
-        return None
-    plan = plan_units(context.host, [], context.start, has_section=False)
-    return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None
 
 
 def record_request(context: Context) -> PatchRecord | None:
@@ -101,8 +49,11 @@ def record_request(context: Context) -> PatchRecord | None:
     return record
 
 
-def patch_host(context: Context, facts: Facts) -> PatchRecord:
-    """Run the updates and the site's tasks on a host that is idle by these facts. Raises Stop unless it can boot."""
+def patch_host(context: Context, facts: Facts, install: Callable[[Context], list[LeftOut]]) -> PatchRecord:
+    """Patch a host that is idle by these facts. Raises Stop unless it can boot.
+
+    `install` changes the host, and returns the updates that are left.
+    """
     host = context.host
     context.losses.expect(job for job in facts.users.work if not job.is_in_login)  # an update may restart its services
     record = _new_record(context)
@@ -113,13 +64,16 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
     if not gives_up:  # which may fail too
         host.save_patch(record)
     began_at = int(host.clock())
-    left_out = _install(context)
+    try:
+        left_out = install(context)
+    except Stop as stop:
+        raise Stop(_with_boot_problems(context, stop.blocker)) from None
 
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
     request = context.work.reboot.request
-    installed = without_unused_kernel(facts, facts.installed_versions, request.exclude)
+    installed = without_unused_kernel(facts, facts.installed_versions, request.scope.exclude)
     attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     # The site's tasks may change more than packages, so a timer repeats them once before it trusts the digest.
     trusts_digest = context.work.reboot.repeats_patch or not attempt.tasks
@@ -130,7 +84,7 @@ def patch_host(context: Context, facts: Facts) -> PatchRecord:
         last = record.last._replace(
             installed_at=began_at,
             after=versions_to_boot(facts, installed),
-            left_out=[*unused_kernel(facts, request.exclude), *with_locked_kernel(left_out, facts, request)],
+            left_out=[*unused_kernel(facts, request.scope.exclude), *with_locked_kernel(left_out, facts, request)],
         )
         record = record._replace(attempt=attempt, last=last)
     host.save_patch(record)
@@ -152,41 +106,17 @@ def _begin_patch(record: PatchRecord, start: Facts, running: Versions) -> PatchR
     )
 
 
-def _install(context: Context) -> list[LeftOut]:
-    """Run the shipped update and the site's tasks, and return the updates that are left.
-
-    The Stop of a failure also names the damage to the next boot.
-    """
-    host = context.host
-    request = context.work.reboot.request
-    left_out: list[LeftOut] = []
-    try:
-        if request.has_update:
-            installed = host.install_updates(request.scope)
-            left_out = installed["left_out"]
-            if request.updates_system or installed["changes"]:
-                context.installed.append(installed)
-        host.run_tasks("patch", request.tasks, prefix="Your patch tasks failed: ")
-    except Stop as stop:
-        boot = context.probe().boot.next
-        problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
-        raise Stop(stop.blocker.with_outage(sentences(*problems.values()))) from None
-    if not (request.updates_system or request.tasks):
-        return _read_other_updates(context, left_out)
-    if left_out and request.tasks:  # which may have installed them
-        with suppress(Stop):
-            left_out = host.read_updates(request.scope._replace(requires_driver=False), refreshes=False)["left_out"]
-    return left_out
+def run_patch_tasks(context: Context) -> list[LeftOut]:
+    """Run the site's tasks. bcd does not know which updates they leave. Raises Stop."""
+    context.host.run_tasks("patch", context.work.reboot.request.tasks, prefix="Your patch tasks failed: ")
+    return []
 
 
-def _read_other_updates(context: Context, excluded: list[LeftOut]) -> list[LeftOut]:
-    """Return what the host lacks after an update of only its driver, which has left out the `excluded` packages."""
-    patterns = [*context.work.reboot.request.exclude, *(name for group in excluded for name in group["packages"])]
-    scope = Scope(follows_driver=False, removes_old_kernels=False, exclude=patterns)
-    try:
-        return left_by_driver_update(context.host.read_updates(scope, refreshes=False))
-    except Stop:
-        return [LeftOut(cause=NOT_REQUESTED, packages=[], message=ONLY_DRIVER)]
+def _with_boot_problems(context: Context, blocker: Blocker) -> Blocker:
+    """Add the damage that a failed patch has done to the next boot."""
+    boot = context.probe().boot.next
+    problems = boot.menu_problems or boot.problems  # a kernel that failed to install is not in the menu yet
+    return blocker.with_outage(sentences(*problems.values()))
 
 
 def _new_record(context: Context) -> PatchRecord:

@@ -118,7 +118,7 @@ def keep_draining(context: Context, awaited: str, *, is_unchanged: bool) -> None
     # The host dates the first record.
     since = context.start.stored.kept_drain.since if context.start.stored.kept_drain else 0
     windows = [window.text for window in context.options.pool.window]
-    drain = KeptDrain(context.options.typed_playbook, context.work.drain_settings, awaited, since, windows)
+    drain = KeptDrain(context.options.playbook, context.work.drain_settings, awaited, since, windows)
     context.host.keep_draining(drain, is_unchanged=is_unchanged)
 
 

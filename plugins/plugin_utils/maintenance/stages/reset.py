@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.system.maintenance.state import GIVEN_UP, REBOOT
+from ....module_utils.system.maintenance.state import GIVEN_UP, REBOOTING
 from ....module_utils.system.slurm.model import GRES
 from ..decide.regressions import read_condition
 from ..decide.situation import Moment
@@ -63,7 +63,7 @@ def _reset_gpus(context: Context) -> None:
 def _with_earlier_reboot(start: Facts, rebooted_for: list[str] | None) -> list[str] | None:
     """Return the units that wait for this reboot or an unverified one, or None if no boot is to be followed up."""
     state = start.maintenance
-    if state.begun_by == REBOOT and state.has_rebooted:
+    if state.begun_by in REBOOTING and state.has_rebooted:
         return sorted({*(rebooted_for or ()), *state.units})
     if start.slurm_node and GRES in start.slurm_node.purposes:  # slurmd may wait for gres.conf, as after a boot
         return rebooted_for or []

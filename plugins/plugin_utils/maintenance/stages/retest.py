@@ -44,7 +44,7 @@ def postpone_retest(context: Context, cause: Blocker) -> Blocker:
         failure = Failure(attempt=attempt, at=now, code=cause.code, message=cause.cause, fix=cause.fix)
         with suppress(Stop):
             context.host.save_unverified({**facts.stored.unverified, "failure": failure})
-    [again] = own_settings(context.options.typed_playbook, [AGAIN])
+    [again] = own_settings(context.options.playbook, [AGAIN])
     fix = (
         "Unattended runs test it again after a boot or a day. "
         f"To reboot and test it at once, add the extra variable {again}."

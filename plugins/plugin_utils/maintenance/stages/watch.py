@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from ....module_utils.system.maintenance.future_dates import record_as_of, watch_as_of
 from ....module_utils.system.maintenance.patch_record import PatchRecord
+from ....module_utils.system.maintenance.state import PATCH
 from ..decide.overdue import expected_watch
 from ..model.blocker import CANARY_FAILED, WINDOW_CLOSED, Blocker
 from ..model.facts import Facts
@@ -51,8 +52,8 @@ def update_watch(host: RemoteHost, facts: Facts, options: Options, blocker: Bloc
         watch = watch._replace(request=request, code="", message="")
         if blocker:
             watch = watch._replace(code=blocker.code, message=blocker.message)
-    elif (request or options.cutoff) and not watch.is_met(facts.stored.patch):  # a request was mistyped or given up
-        watch = watch._replace(request="", code="", message="")
+    elif (request or options.playbook == PATCH) and not watch.is_met(facts.stored.patch):
+        watch = watch._replace(request="", code="", message="")  # a request was mistyped or given up
     if watch == facts.stored.patch_watch:
         return
     if problem := problem_of(host.save_patch_watch(watch)):

@@ -17,7 +17,7 @@ from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import to_seconds
 from ....module_utils.formats.option_names import rename_options
 from ....module_utils.limits import check_verify_options
-from ....module_utils.system.maintenance.state import PATCH, REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOT, REBOOTING
 from ....modules.gpu_verify import OPTIONS as VERIFY_SPEC
 from ...node_spec.source import read_node_spec
 from ...roles.maintenance_settings import (
@@ -56,15 +56,13 @@ TIMER_OVERDUE_DAYS = 45
 
 
 def read_options(variables: Variables, playbook: Playbook = "rollout") -> Options:
-    """Return the host's options, without its section. Raises InvalidVariable."""
-    given = read_settings(variables, playbook)
-    if given.get("update_system") or given.get("update_driver"):  # a plain reboot ignores the exclusions
-        given.update(read_settings(variables, PATCH, only="exclude"))
-    return _complete(variables, playbook, given)
+    """Return the host's options in rollout, reboot or reset, without its section. Raises InvalidVariable."""
+    options = _complete(variables, playbook, read_settings(variables, playbook))
+    return replace(options, gives_up_patch=_gives_up(options.patch))
 
 
 def read_patch_options(variables: Variables, now: float) -> Options:
-    """Return the options of the playbook patch, which are those of reboot with other defaults."""
+    """Return the host's options in patch, without its section. Raises InvalidVariable."""
     given = {"update_system": True, **read_settings(variables, PATCH)}
     given.setdefault("update_driver", given["update_system"])
     patch = PatchOptions(given)
@@ -72,7 +70,7 @@ def read_patch_options(variables: Variables, now: float) -> Options:
         given["every"] = "month"
     if patch.every:
         given.setdefault("overdue_days", OVERDUE_DAYS[patch.every])
-    if not (patch.update_system or patch.patch_tasks or patch.if_needed):
+    if not (patch.update_system or patch.patch_tasks or patch.if_needed or (patch.update_driver and patch.request)):
         raise InvalidVariable(
             "update_system is false, so patch would install nothing. Set bcd_patch_update_system: true, or name a task "
             "file that updates the host in bcd_patch_tasks."
@@ -81,28 +79,21 @@ def read_patch_options(variables: Variables, now: float) -> Options:
         cutoff = find_cutoff(patch.every, patch.since, now)
     except ValueError as error:
         raise InvalidVariable(str(error)) from None
-    return replace(_complete(variables, "reboot", given, is_patch=True), cutoff=cutoff, gives_up_patch=False)
+    return replace(_complete(variables, "patch", given), cutoff=cutoff)
 
 
-def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any], *, is_patch: bool = False) -> Options:
+def _complete(variables: Variables, playbook: Playbook, given: dict[str, Any]) -> Options:
     if given.get("unattended"):
         deadline = {"overdue_days": TIMER_OVERDUE_DAYS, **read_settings(variables, REBOOT, only="overdue_days")}
         given = _with_unattended_defaults({**deadline, **given}, playbook)  # every timer has that deadline
-    if playbook == REBOOT:
+    if playbook in REBOOTING:
         _settle_reboot_drain(given)
     gpu_test = {}
     if VerificationOptions(given).verify_gpus:
         gpu_test = _validate_verify_options(_verify_options(variables, playbook))
-    servers = names_in_use(variables, BY_OPTION["servers"], PATCH if is_patch else playbook)
-    servers.append("bcd_patch_servers" if is_patch else f"{SHARED}servers")
-    return Options(
-        playbook,
-        given,
-        is_patch=is_patch,
-        gpu_test=gpu_test,
-        gives_up_patch=_gives_up(PatchOptions(given)),
-        servers_variable=servers[0],
-    )
+    servers = names_in_use(variables, BY_OPTION["servers"], playbook)
+    servers.append("bcd_patch_servers" if playbook == PATCH else f"{SHARED}servers")
+    return Options(playbook, given, gpu_test=gpu_test, servers_variable=servers[0])
 
 
 def _with_unattended_defaults(given: Mapping[str, Any], playbook: Playbook) -> dict[str, Any]:
@@ -177,7 +168,7 @@ def _or_none(value: Any) -> Any:
 def _verify_options(variables: Variables, playbook: Playbook) -> dict[str, Any]:
     given = {}
     for name, variable in VERIFY_VARIABLES.items():
-        if playbook == REBOOT and name in NOT_FOR_REBOOT:
+        if playbook in REBOOTING and name in NOT_FOR_REBOOT:
             continue
         value = variables.get(variable)
         if value is UNSET or is_empty(value):

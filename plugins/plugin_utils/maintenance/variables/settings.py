@@ -19,7 +19,7 @@ from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
 from ....module_utils.system.maintenance.abilities import KINDS as LOSSES
 from ....module_utils.system.maintenance.patch_watch import MAX_DAYS
-from ....module_utils.system.maintenance.state import PATCH, REBOOT
+from ....module_utils.system.maintenance.state import PATCH, REBOOTING
 from ...roles.maintenance_settings import SETTINGS, Setting
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
@@ -54,11 +54,17 @@ def read_settings(variables: Variables, playbook: str, only: str = "") -> dict[s
         if only not in ("", setting.option):
             continue
         for name in reversed(names_in_use(variables, setting, playbook)):
-            may_be_empty = playbook in (REBOOT, PATCH) and setting.kind in ("flag", "time", "timeout")
+            may_be_empty = playbook in REBOOTING and setting.kind in ("flag", "time", "timeout")
             value = _read(variables, name, setting.kind, may_be_empty=may_be_empty)
             if value is not UNSET:
                 given[setting.option] = value
     return given
+
+
+def read_flag(variables: Variables, name: str) -> bool | None:
+    """Return one flag, or None if it is unset or empty. Raises InvalidVariable."""
+    value = _read(variables, name, "flag", may_be_empty=True)
+    return None if value is UNSET else bool(value)
 
 
 def names_in_use(variables: Variables, setting: Setting[Any], playbook: str) -> list[str]:
@@ -68,7 +74,7 @@ def names_in_use(variables: Variables, setting: Setting[Any], playbook: str) -> 
     """
     names = [name for name in setting.names(playbook) if variables.get(name) is not UNSET]
     own = setting.own_name(PATCH)
-    if own not in names or PATCH in setting.playbooks:
+    if own not in names or setting.names(PATCH) == [own]:
         return names
     value = variables.get(own)
     return names[1:] if is_empty(value) or isinstance(value, Mapping) else names

@@ -61,7 +61,7 @@ def test_a_half_updated_driver_is_not_booted_by_a_run_without_the_update(tmp_pat
         return FAILURE if operation.name == "install_updates" else perform()
 
     fleet = Fleet(tmp_path, 1)
-    fleet.run("reboot", **REQUEST, update_driver=True, hook=fail_installation)
+    fleet.run("patch", **REQUEST, update_system=False, update_driver=True, hook=fail_installation)
 
     run = fleet.run("reboot", **REQUEST)
 

@@ -11,6 +11,7 @@ from dataclasses import asdict
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.state import NextRun
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Blocker, Effect, Remedy
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.budget import Limit
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.json_records import from_json
@@ -42,7 +43,7 @@ def test_an_entry():
         next_run=RUN,
         drained_nodes=[],
         files=["drain.yml"],
-        request=Request("2026-12", updates_system=True, exclude=["linux-*"]),
+        request=Request("2026-12", scope=Scope(exclude=["linux-*"])),
         finished_requests=["2026-11"],
     )
     assert_round_trip(entry, entry)

@@ -108,7 +108,9 @@ def test_no_drain_begins_if_the_window_closes_while_the_update_is_checked(tmp_pa
         return {"changed": False, "update": "", "updates": {"versions": {"kernel": "6.8.0-90", "driver": ""}}}
 
     hook = at("read_updates", slow_mirror)
-    run = fleet.run("reboot", request="2026-12", update_system=True, window=TEN_MINUTES, hook=hook)
+    run = fleet.run(
+        "patch", patch_tasks="patch.yml", update_system=False, update_driver=True, window=TEN_MINUTES, hook=hook
+    )
 
     assert fleet.most_unavailable == 0
     assert run.stats["reasons"] == {"a0": "WindowClosed"}

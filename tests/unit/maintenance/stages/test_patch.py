@@ -227,7 +227,8 @@ def test_the_advice_asks_for_a_task_file_whose_path_it_cannot_print(tmp_path):
 
 def test_an_update_of_the_driver_does_not_stand_in_for_failed_tasks(tmp_path):
     fleet = failed_patch(tmp_path)
-    assert "would not finish" in fleet.run("reboot", request="2026-12", update_driver=True).stats["failed"]["a0"]
+    run = fleet.run("patch", request="2026-12", update_system=False, update_driver=True)
+    assert "would not finish" in run.stats["failed"]["a0"]
 
 
 @pytest.mark.slow

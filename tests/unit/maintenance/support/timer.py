@@ -22,8 +22,10 @@ class Timer(Fleet):
         self.wait(1)  # the Unix time 0 means "no date"
 
     def patch(self, request="2027-01", **given):
+        """Run a request: through patch if it has updates, or through reboot if it has only the site's tasks."""
         self.let_leases_expire()
-        return self.run("reboot", request=request, **{**self.settings, **given})
+        settings = {**self.settings, **given}
+        return self.run("patch" if settings.get("update_system") else "reboot", request=request, **settings)
 
     def wait(self, days):
         self.clock.sleep(days * DAY)

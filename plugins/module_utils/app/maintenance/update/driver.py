@@ -20,7 +20,6 @@ from ....engine.state_files import StateFiles
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....errors import StepFailed, join_texts
 from ....formats.command_output import on_one_line
-from ....formats.playbook_commands import variable_name
 from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
@@ -97,8 +96,7 @@ def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes:
             raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {adding}.")
         return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {adding}.")
     if not scope.follows_driver:
-        variable = variable_name(scope.playbook, "update_driver")
-        return DriverUpdate(kernel_advice=f"{KERNEL_IS_LOCKED} Set {variable}: true.")
+        return DriverUpdate(kernel_advice=f"{KERNEL_IS_LOCKED} Set bcd_patch_update_driver: true.")
     try:
         results = _converge(host if refreshes else RefreshedHost(host), records.in_memory(), scope, _plan_forecast)
     except StepFailed as error:

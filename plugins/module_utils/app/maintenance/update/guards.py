@@ -10,7 +10,6 @@ import re
 from ....engine.host import Host
 from ....errors import StepFailed
 from ....formats.command_output import last_lines, shorten_lists, with_output
-from ....formats.playbook_commands import variable_name
 from ....nvidia.kernel_lock import DKMS
 from ....nvidia.package_lineage import SIGNED_MODULES
 from ....system.distribution import distribution
@@ -30,13 +29,10 @@ PROTECTED = (
 )
 
 
-def require_package_manager(host: Host, playbook: str) -> None:
+def require_package_manager(host: Host) -> None:
     """Raise StepFailed unless bcd can update this kind of host."""
     system = distribution(host)
-    fix = (
-        f"Set {variable_name(playbook, 'update_system')}: false for this host, and name a task file that updates it "
-        f"in {variable_name(playbook, 'patch_tasks')}."
-    )
+    fix = "Set bcd_patch_update_system: false for this host, and name a task file that updates it in bcd_patch_tasks."
     if system.image:
         raise StepFailed(f"The host is updated with {system.image}, and bcd creates no deployments.", fix=fix)
     if not system.is_known:

@@ -57,7 +57,7 @@ def read_updates(
 ) -> Updates:
     """Return what `install_updates` would do. A preview refreshes a private index. Raises StepFailed."""
     if scope.updates_system:
-        require_package_manager(host, scope.playbook)
+        require_package_manager(host)
     observed = system.probe_all(host)
     with private_folder(host) as folder, ExitStack() as stack:
         problems = stack.enter_context(renewed_keys(host)) if refreshes and not is_preview else []
@@ -68,7 +68,7 @@ def read_updates(
         forecast = _forecast(host, records, scope, folder, refreshes_driver=refreshes and not scope.updates_system)
         transaction = forecast.transaction
         if refreshes:
-            outgoing = forecast.old_kernels.packages if scope.removes_old_kernels else transaction.removed_builds
+            outgoing = forecast.old_kernels.packages if scope.updates_system else transaction.removed_builds
             require_boot_space(host, observed, transaction.installed, outgoing)
         need = _require_space(host, observed, forecast) if refreshes or downloads else Need()
         if downloads and forecast.updates["changes"]:
@@ -101,7 +101,7 @@ def _require_space(host: Host, observed: Packages, forecast: _Forecast, *, is_do
 def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
     """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed."""
     if scope.updates_system:
-        require_package_manager(host, scope.playbook)
+        require_package_manager(host)
     before = system.take_snapshot(host)
     manager = before.packages.manager
     with private_folder(host) as folder:
@@ -175,7 +175,7 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
     of_driver = explain_driver(resolver, updates["versions"]["driver"], driver.left_out, omits=bool(left_out))
     updates["left_out"] = [*left_out, *of_driver, *kernels_set_aside(host, updates["versions"]["kernel"])]
     updates["warnings"] += warn_of_unmatched(resolver, offered, scope.exclude)
-    old_kernels = find_old_kernels(host, observed, whole, scope.exclude) if scope.removes_old_kernels else OldKernels()
+    old_kernels = find_old_kernels(host, observed, whole, scope.exclude)
     return _Forecast(old_kernels, driver, upgrade, whole, updates)
 
 

@@ -39,7 +39,7 @@ def take_snapshot(host: Host) -> Snapshot:
 
 
 def probe_all(host: Host) -> Packages:
-    return packages_with_locks(host, ("*",), "bcd_reboot_update_system")
+    return packages_with_locks(host, ("*",), "patch")
 
 
 def refresh_index(host: Host, upgrade: Upgrade) -> None:

@@ -12,7 +12,7 @@ from .....module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from .....module_utils.formats.playbook_commands import IF_NEEDED
 from .....module_utils.system.maintenance.abilities import DEVICES
 from .....module_utils.system.maintenance.patch_record import REBOOT_BY_HAND
-from .....module_utils.system.maintenance.state import REBOOT, NextRun
+from .....module_utils.system.maintenance.state import PATCH, REBOOT, NextRun
 from .....module_utils.system.maintenance.updates import advise_without_kernel
 from .....module_utils.system.packages.model import version_key
 from .....module_utils.tenants.model import describe
@@ -131,7 +131,7 @@ def controller_is_unattended(situation: Situation) -> Reason | None:
 def controller_cannot_patch_itself(situation: Situation) -> Reason | None:
     """Only the playbook patch leaves the reboot to the operator. Its drain or update could end its own container."""
     options = situation.options
-    if options.cutoff and WorkKind.PATCH in situation.work.kinds and options.run_location == "host":
+    if options.playbook == PATCH and WorkKind.PATCH in situation.work.kinds and options.run_location == "host":
         return None
     return host_is_controller(situation)
 

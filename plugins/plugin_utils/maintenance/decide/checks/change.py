@@ -22,7 +22,7 @@ from .....module_utils.nvidia.mig.layout_syntax import wants_mig
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.abilities import DEVICES, UNITS
 from .....module_utils.system.maintenance.paused import HOLD
-from .....module_utils.system.maintenance.state import REBOOT
+from .....module_utils.system.maintenance.state import REBOOTING
 from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from .....module_utils.tenants.pods import arriving_pods
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict, without_waived
@@ -40,7 +40,7 @@ from .boot import describe_mismatch
 def mismatch_prevents_device_check(situation: Situation) -> Reason | None:
     """A mismatch of the driver hides whether the change takes devices from a tenant, and a reboot would show it."""
     facts = situation.facts
-    if facts.maintenance.begun_by not in ("", REBOOT) or facts.boot.next.problems:
+    if facts.maintenance.begun_by not in ("", *REBOOTING) or facts.boot.next.problems:
         return None
     not_ready = situation.work.change.needs.not_ready
     kinds = {tenant.kind for tenant in situation.tenants}

@@ -8,7 +8,7 @@ from __future__ import annotations
 from .....module_utils.formats.playbook_commands import RETRY, own_settings
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.patch_record import PATCHING, Attempt
-from .....module_utils.system.maintenance.state import GIVEN_UP, PATCH, REBOOT
+from .....module_utils.system.maintenance.state import GIVEN_UP
 from ....sentences import join_lines, sentences
 from ...model.blocker import Reason, reason_if
 from ...model.work import WorkKind
@@ -75,7 +75,7 @@ def run_differs_from_unfinished_patch(situation: Situation) -> Reason | None:
     request = situation.work.reboot.request
     corrects_tasks = request.tasks and request.is_given and request.name == attempt.request
     omits_tasks = attempt.tasks and attempt.tasks != request.tasks and not corrects_tasks
-    omits_update = attempt.updates_system and not request.updates_system
+    omits_update = attempt.updates_system and not request.scope.updates_system
     if not (omits_tasks or omits_update):
         return None
     return Reason(f"{PATCH_FAILED} This run would not finish it.", _advise_finishing(attempt))
@@ -89,7 +89,7 @@ def run_omits_unfinished_patch(situation: Situation) -> Reason | None:
 
 
 def _advise_finishing(attempt: Attempt) -> str:
-    playbook = PATCH if attempt.is_of_patch_playbook else REBOOT
+    playbook = attempt.playbook
     settings = own_settings(playbook, attempt.settings_to_repeat())
     run = f"{playbook} with {extra_variables(settings)}" if settings else playbook
     return join_lines(f"First repeat its own run on this host: {run}.", GIVE_UP)

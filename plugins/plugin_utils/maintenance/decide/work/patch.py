@@ -1,37 +1,74 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Decide whether the playbook patch takes a host, from its dates and its updates."""
+"""Find the work of the patch playbook, from a host's dates and its updates."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from .....module_utils.system.boot.reboot_causes import KERNEL
 from .....module_utils.system.maintenance.patch_record import IDLE, CompleteDates, PatchRecord
-from .....module_utils.system.maintenance.state import ROLLOUT, NextRun
-from .....module_utils.system.maintenance.updates import LeftOut, Updates, missing
+from .....module_utils.system.maintenance.state import PATCH, ROLLOUT, NextRun
+from .....module_utils.system.maintenance.updates import LeftOut, Scope, Updates, missing
 from ....sentences import sentences
 from ...model.blocker import Reason, Remedy
 from ...model.facts import Facts
 from ...model.options import Options
-from ...model.work import Reading, Reboot, Request
+from ...model.schedule import format_moment
+from ...model.work import NO_READING, Reading, Reboot, Request, Work
 from ..patch_result import unbooted_kernel, unused_kernel, without_unused_kernel
 from ..rollback_advice import abandoned_kernel, left_by_rollback
+from .reboot import HEALTH_CAUSE, applicable_request, read_reboot, reboot_causes, reboot_work, request_settings
+
+
+def find_patch(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
+    """Return the patch playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
+    request = patch_request(facts, options)
+    due = _patch_reason(facts, request, reading)
+    reboot = read_reboot(facts, options, request, repeats_reboot=repeats_reboot, due=due)
+    return reboot_work(facts, options, reboot._replace(reading=reading), _drain_settings(request, options))
+
+
+def patch_request(facts: Facts, options: Options) -> Request:
+    """Return what the run asks of this host. An update of only the driver fails if the driver cannot follow."""
+    patch = options.patch
+    scope = Scope(
+        updates_system=patch.update_system,
+        follows_driver=patch.update_driver,
+        requires_driver=patch.update_driver and not patch.update_system,
+        exclude=list(patch.exclude),
+    )
+    return applicable_request(
+        facts, Request(patch.request, patch.if_needed, patch.patch_tasks, PATCH, scope, options.cutoff)
+    )
+
+
+def _drain_settings(request: Request, options: Options) -> list[str]:
+    """Return NAME=VALUE for each variable with which a later run takes the host as this one does."""
+    settings = request_settings(request)
+    if request.playbook != PATCH:
+        return settings
+    patch = options.patch
+    if patch.since == request.cutoff:
+        settings.append(f"bcd_patch_since={format_moment(patch.since)}")
+    elif patch.every != "month":
+        settings.append(f"bcd_patch_every={patch.every}" if patch.every else "bcd_maintenance_unattended=false")
+    if patch.exclude:
+        settings.append(f"bcd_patch_exclude={','.join(patch.exclude)}")
+    return settings
 
 
 def is_before_cutoff(facts: Facts, request: Request) -> bool:
     """Return whether the host's last complete patch is too old. Only such a host reads its updates."""
     dates = facts.stored.patch.complete_as_of
     patched_at = dates.any_patch
-    if request.updates_system and dates.system_update:  # later tasks may have upgraded only the kubelet
+    if request.scope.updates_system and dates.system_update:  # later tasks may have upgraded only the kubelet
         patched_at = dates.system_update
     return facts.is_probed and request.has_patch and patched_at < request.cutoff
 
 
-def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes: Mapping[str, str]) -> str:
+def _patch_reason(facts: Facts, request: Request, reading: Reading) -> str:
     """Return why the host is due, or ""."""
-    if not is_before_cutoff(facts, request):
+    if not is_before_cutoff(facts, request) or _takes_only_its_request(request):
         return ""
     updates = reading.updates
     has_been_handled = facts.stored.patch.last.installed_at >= request.cutoff
@@ -41,7 +78,12 @@ def patch_reason(facts: Facts, request: Request, reading: Reading, reboot_causes
         return "Its patch is due."
     if any(change["new"] for change in updates["changes"]):
         return "It has updates to install."
-    return sentences(*reboot_causes.values())
+    return sentences(*(text for cause, text in reboot_causes(facts).items() if cause != HEALTH_CAUSE))
+
+
+def _takes_only_its_request(request: Request) -> bool:
+    """Return whether a request names an update of only the driver, which gives no host a patch date."""
+    return bool(request.name) and not (request.scope.updates_system or request.tasks)
 
 
 def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
@@ -55,7 +97,7 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
 def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason | None:
     """Return why a patch may not install this driver, if so. A host follows only the settings that it has applied."""
     installed = facts.nvidia.driver.library or ""
-    if not options.cutoff or driver in ("", installed):
+    if driver in ("", installed):
         return None
     version = options.section.declared_driver.get("version")
     branch = str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
@@ -74,9 +116,9 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
 
 def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[LeftOut]:
     """Return the updates that the host would still lack after this patch."""
-    if abandoned := left_by_rollback(facts, updates["versions"]["kernel"], updates["left_out"], request.exclude):
+    if abandoned := left_by_rollback(facts, updates["versions"]["kernel"], updates["left_out"], request.scope.exclude):
         return [*abandoned, *updates["left_out"]]
-    if unused := unused_kernel(facts, request.exclude):
+    if unused := unused_kernel(facts, request.scope.exclude):
         return [*unused, *updates["left_out"]]
     boot = facts.boot
     gets_new_kernel = KERNEL in boot.causes or updates["versions"]["kernel"] != boot.newest_kernel
@@ -95,7 +137,7 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
     left_out = expected_left_out(facts, reboot.request, updates)
     after = record.last.after
     if after:  # or the host would seem to have gone back from that kernel
-        after = without_unused_kernel(facts, after, reboot.request.exclude)
+        after = without_unused_kernel(facts, after, reboot.request.scope.exclude)
     record = record._replace(
         last=record.last._replace(left_out=left_out, after=after),
         canary=record.canary._replace(abandoned_kernel=abandoned_kernel(facts)),

@@ -1,37 +1,41 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find the work of the reboot playbook."""
+"""Find the work of the reboot playbook, on which that of patch builds."""
 
 from __future__ import annotations
 
 from .....module_utils.health.verdicts import REBOOT as REBOOT_VERDICT
 from .....module_utils.system.boot.reboot_causes import KERNEL
 from .....module_utils.system.maintenance.patch_record import PATCHED, PATCHING, UNPATCHED, Attempt, PatchRecord
-from .....module_utils.system.maintenance.state import PATCH, REBOOT, RESET, ROLLOUT, Maintenance, Need
+from .....module_utils.system.maintenance.state import REBOOT, REBOOTING, RESET, ROLLOUT, Maintenance, Need
 from ....sentences import sentences
 from ...model.facts import Facts
 from ...model.options import Options
-from ...model.schedule import format_moment
-from ...model.work import NO_READING, Reading, Reboot, Request, UnfinishedWork, Work, WorkKind
+from ...model.work import Reboot, Request, UnfinishedWork, Work, WorkKind
 from ..availability import Availability, read_availability
 from ..rollback_advice import abandoned_kernel
-from .patch import patch_reason
 from .pause import plan_pause
 
 DRIVER_CAUSE = "driver"
 HEALTH_CAUSE = "health"
 
 
-def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
+def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False) -> Work:
     """Return the reboot playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
+    request = applicable_request(
+        facts, Request(options.patch.request, options.patch.if_needed, options.patch.patch_tasks)
+    )
+    reboot = read_reboot(facts, options, request, repeats_reboot=repeats_reboot)
+    return reboot_work(facts, options, reboot, request_settings(request))
+
+
+def reboot_work(facts: Facts, options: Options, reboot: Reboot, drain_settings: list[str]) -> Work:
+    """Return the work of this reboot, with what earlier runs have left to do."""
     availability = read_availability(facts, options.drain, WorkKind.REBOOT)
-    reboot = _read_reboot(facts, options, reading, repeats_reboot=repeats_reboot)
-    request = reboot.request
     cannot_verify = facts.boot.rebooted_for and availability.is_unknown  # which the run has to report
     is_due = bool(reboot.units or reboot.request_reason or cannot_verify)
 
-    drain_settings = _drain_settings(request, options)
     if _can_resume(facts, reboot, force=options.boot.again):
         unfinished_work = _unfinished_work(facts, availability, is_due=is_due)
     else:
@@ -40,34 +44,22 @@ def find_reboot(facts: Facts, options: Options, *, repeats_reboot: bool = False,
     if availability.state.waiting:
         unfinished_work = unfinished_work._replace(needs_release=unfinished_work.owns_drain)
 
-    takes_needed_reboots = request.if_needed or reading.updates is not None
+    takes_needed_reboots = reboot.request.if_needed or reboot.reading.updates is not None
     if takes_needed_reboots and not (is_due or unfinished_work.needs_release or unfinished_work.needs_verification):
         reboot = reboot._replace(error=facts.error("reboot_causes"))
         is_due = bool(reboot.error)
     return Work(_kinds(reboot), is_due, unfinished_work, plan_pause(facts, options), drain_settings, reboot=reboot)
 
 
-def _drain_settings(request: Request, options: Options) -> list[str]:
-    """Return NAME=VALUE for each variable with which a later run takes the host as this one does."""
-    if not request.cutoff:
-        return request.written_into(Attempt(PATCHING)).settings() if request.is_given else []
-    patch = options.patch
-    settings = request.written_into(Attempt(PATCHING)).settings_to_repeat()
-    if request.name:
-        settings.append(f"bcd_reboot_request={request.name}")
-    if patch.since == request.cutoff:
-        settings.append(f"bcd_patch_since={format_moment(patch.since)}")
-    elif patch.every != "month":
-        settings.append(f"bcd_patch_every={patch.every}" if patch.every else "bcd_maintenance_unattended=false")
-    if patch.exclude:
-        settings.append(f"bcd_patch_exclude={','.join(patch.exclude)}")
-    return settings
+def request_settings(request: Request) -> list[str]:
+    """Return NAME=VALUE for each variable with which a later run has this request."""
+    return request.written_into(Attempt(PATCHING)).settings() if request.is_given else []
 
 
 def _may_end_drain(state: Maintenance, reboot: Reboot, settings: list[str]) -> bool:
     """Return whether the run finishes a host that a reboot or a patch has kept drained, or repeats that run."""
     drain = state.records.kept_drain
-    if drain is None or drain.playbook not in (REBOOT, PATCH):
+    if drain is None or drain.playbook not in REBOOTING:
         return False
     request = reboot.request
     if reboot.request_reason and (request.has_patch or request.name):
@@ -78,15 +70,15 @@ def _may_end_drain(state: Maintenance, reboot: Reboot, settings: list[str]) -> b
     return state.owns_drain(REBOOT, settings) and drain.request in ("", request.name)
 
 
-def _read_reboot(facts: Facts, options: Options, reading: Reading, *, repeats_reboot: bool) -> Reboot:
-    request = request_for(facts, options)
-    reason = _request_reason(facts, request, reading, force=options.boot.again)
+def read_reboot(facts: Facts, options: Options, request: Request, *, repeats_reboot: bool, due: str = "") -> Reboot:
+    """Return why the host is rebooted. `due` says why the playbook takes it even without a request."""
+    reason = _request_reason(facts, request, due, force=options.boot.again)
     record = _open_record(facts)
     repeats_patch = not reason and options.pool.unattended and _may_have_lost_patch(facts, request)
     if repeats_patch:
         reason = "Its patch was not verified. If the host works now, it is patched again, in case a repair undid that."
     units = facts.boot.rebooted_for if repeats_reboot else facts.boot.reasons
-    return Reboot(request, reason, units=units, open_record=record, reading=reading, repeats_patch=repeats_patch)
+    return Reboot(request, reason, units=units, open_record=record, repeats_patch=repeats_patch)
 
 
 def _may_have_lost_patch(facts: Facts, request: Request) -> bool:
@@ -115,18 +107,8 @@ def _kinds(reboot: Reboot) -> WorkKind:
     return kinds
 
 
-def request_for(facts: Facts, options: Options) -> Request:
+def applicable_request(facts: Facts, request: Request) -> Request:
     """Return the part of the run's request that applies to this host."""
-    patch = options.patch
-    request = Request(
-        name=patch.request,
-        if_needed=patch.if_needed,
-        tasks=patch.patch_tasks,
-        updates_system=patch.update_system and not options.gives_up_patch,  # the inventory may have the variable
-        updates_driver=patch.update_driver,
-        cutoff=options.cutoff,
-        exclude=patch.exclude,
-    )
     state = facts.maintenance
     is_unhealthy_in_rollout = (
         state.has_partial_change and state.recovery_action and facts.stored.patch.attempt.phase != PATCHING
@@ -136,7 +118,7 @@ def request_for(facts: Facts, options: Options) -> Request:
     return request
 
 
-def _request_reason(facts: Facts, request: Request, reading: Reading, *, force: bool) -> str:
+def _request_reason(facts: Facts, request: Request, due: str, *, force: bool) -> str:
     """Return why this run's request, or an unfinished one, takes the host, or ""."""
     record = _open_record(facts)
     begun = record.attempt if record else None
@@ -150,17 +132,16 @@ def _request_reason(facts: Facts, request: Request, reading: Reading, *, force: 
         )
     if begun and request.name in ("", begun.request):  # only its verification is left
         return ""
-    return _new_request_reason(facts, request, reading) if facts.is_probed else ""
+    return (_new_request_reason(facts, request) or due) if facts.is_probed else ""
 
 
-def _new_request_reason(facts: Facts, request: Request, reading: Reading) -> str:
+def _new_request_reason(facts: Facts, request: Request) -> str:
     if request.name and request.name not in facts.stored.patch.requests.finished:
         return f"A reboot is requested for {request.name}."
     causes = reboot_causes(facts)
     if causes and request.if_needed and not facts.maintenance.is_given_up:
         return sentences(*causes.values())
-    causes.pop(HEALTH_CAUSE, None)
-    return patch_reason(facts, request, reading, causes)
+    return ""
 
 
 def _follows_reset(state: Maintenance, request: Request, *, force: bool) -> bool:
@@ -189,7 +170,7 @@ def _can_resume(facts: Facts, reboot: Reboot, *, force: bool) -> bool:
         return is_requested and bool(state.recovery_action or facts.stored.patch.attempt.phase == PATCHING)
     if state.is_given_up and not force:  # as the canary, it would stop its pool
         return False
-    if state.begun_by in ("", REBOOT) or Need.PATCH in state.needs:
+    if state.begun_by in ("", *REBOOTING) or Need.PATCH in state.needs:
         return True
     if state.needs_recovery or Need.CHANGE in state.needs:  # only a request spares the work that the other run awaits
         return is_requested
@@ -200,7 +181,7 @@ def _unfinished_work(facts: Facts, availability: Availability, *, is_due: bool) 
     state = availability.state
     if facts.has_unverified_boot or Need.PATCH in state.needs:  # only a verification may lift its cordon
         return UnfinishedWork(needs_verification=True, needs_release=availability.has_own_drain and not is_due)
-    ended_before_reboot = bool(facts.stored.unverified) and state.begun_by == REBOOT
+    ended_before_reboot = bool(facts.stored.unverified) and state.begun_by in REBOOTING
     return UnfinishedWork(
         needs_verification=bool(facts.boot.rebooted_for),
         needs_release=availability.has_own_drain or ended_before_reboot,

@@ -17,11 +17,6 @@ SERVERS = "group_vars/servers/maintenance.yml"
 [WINDOW] = parse_windows(yaml.safe_load(FILES[SERVERS])["bcd_patch_window"], "window")
 
 
-def as_in_1_4_0(text: str) -> str:
-    """Return the recipe with the names that the playbook reboot reads."""
-    return text.replace("bcd_patch_window", "bcd_reboot_window").replace("bcd_patch_", "bcd_maintenance_")
-
-
 def project_files(is_open: bool) -> dict[str, str]:
     """Return the settings by path, with a window that is open or closed for the next hours."""
     start = datetime.now(UTC) + timedelta(hours=-1 if is_open else 6)

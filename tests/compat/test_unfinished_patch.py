@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The command in a host's status finishes the update that a release has left in the middle."""
+"""The command in a host's status finishes the update, or the drain for it, that a release has left in the middle."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.sim.test_patch import NEW, OUTDATED
 
 pytestmark = pytest.mark.matrix
 
-V1_4, V1_5 = RELEASES[5:7]
+V1_4, V1_5, _V1_6, V1_7 = RELEASES[5:9]
 RECIPE = {"bcd_reboot_request": "may", "bcd_reboot_update_system": True}
 
 
@@ -28,7 +28,13 @@ def patch_record(host):
 @pytest.mark.parametrize(("stage", "phase"), [("Updating the system", "patching"), ("Rebooting", "patched")])
 @pytest.mark.parametrize(
     ("release", "playbook", "variables"),
-    [(V1_4, "reboot", RECIPE), (V1_5, "reboot", RECIPE), (V1_5, "patch", {})],
+    [
+        (V1_4, "reboot", RECIPE),
+        (V1_5, "reboot", RECIPE),
+        (V1_5, "patch", {}),
+        (V1_7, "reboot", RECIPE),
+        (V1_7, "patch", {}),
+    ],
     indirect=["release"],
 )
 def test_it_is_finished(release, current, tmp_path, playbook, variables, stage, phase):
@@ -39,9 +45,10 @@ def test_it_is_finished(release, current, tmp_path, playbook, variables, stage, 
     assert slurm.node(host.tree)["drain"]
     host.reboot()  # which also ends the lease
 
-    assert follow_status(current, simulated(tmp_path / "trees", {HOST: {}})) == playbook
+    assert follow_status(current, simulated(tmp_path / "trees", {HOST: {}})) == "patch"
 
     assert NEW in host.read("/proc/driver/nvidia/version")
     assert not slurm.node(host.tree)["drain"]
     assert patch_record(host)["phase"] == "idle"
     assert patch_record(host)["patched_at"]
+    assert patch_record(host)["finished"] == (["may"] if variables else [])

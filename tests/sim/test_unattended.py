@@ -22,16 +22,11 @@ from tests.sim.driver_rollout import MACHINE
 from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
 from tests.sim.test_patch import NEW, OUTDATED
-from tests.unattended import as_in_1_4_0, project_files
+from tests.unattended import project_files
 
 pytestmark = [pytest.mark.newest_core, in_namespace]
 
 [SCHEDULE] = map(json.loads, texts("awx: Patch every month", "json"))
-RECIPE_OF_1_4_0 = """
-bcd_reboot_update_system: true
-patch_month: "{{ '%Y-%m' | strftime(utc=true) }}"
-bcd_reboot_request: "{{ patch_month if awx_schedule_name | default('') == 'patch day' else '' }}"
-"""
 
 
 def save(folder, files):
@@ -49,19 +44,18 @@ def text_of(played, rc=0):
     return " ".join(played.out.split())
 
 
-def run_job(hosts, variables, is_open, playbook="patch.yml"):
+def run_job(hosts, variables, is_open):
     """Sync the inventory and run the project's playbook as AWX does, which passes the inventory as a script."""
     project, job = hosts.scratch, hosts.scratch / "job"
-    files = project_files(is_open)
-    save(project, {path: as_in_1_4_0(text) for path, text in files.items()} if playbook == "reboot.yml" else files)
+    save(project, project_files(is_open))
     sync = [sys.executable, "-m", "ansible", "inventory", "-i", hosts.inventory, "--list", "--export"]
     environment = controller.environment(str(project))
     exported = subprocess.run(sync, env=environment, input="", capture_output=True, text=True, check=True).stdout
     script = f"#!/bin/sh\ncat <<'END'\n{json.dumps(job_inventory(json.loads(exported)))}\nEND\n"
     save(job, {"hosts": script})
     (job / "hosts").chmod(0o755)
-    shutil.copy(PAGE.parent / "awx-project" / playbook, project)
-    return text_of(controller.playbook(str(project), str(job / "hosts"), playbook, "-e", json.dumps(variables)))
+    shutil.copy(PAGE.parent / "awx-project" / "patch.yml", project)
+    return text_of(controller.playbook(str(project), str(job / "hosts"), "patch.yml", "-e", json.dumps(variables)))
 
 
 def test_the_schedule_patches_once_in_the_window(tmp_path):
@@ -85,20 +79,6 @@ def test_the_schedule_patches_once_in_the_window(tmp_path):
     host.forget_calls()
     run_job(hosts, scheduled, is_open=True)
     assert host.calls("apt-get") == []
-    assert reboots(host) == 1
-
-
-@pytest.mark.matrix
-def test_the_schedule_of_release_1_4_0_still_patches_and_the_new_one_does_not_repeat_it(tmp_path):
-    hosts = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED})
-    host = hosts.host("gpu")
-    save(tmp_path, {"group_vars/all/patch-day.yml": RECIPE_OF_1_4_0})
-
-    run_job(hosts, {"awx_schedule_name": "patch day"}, is_open=True, playbook="reboot.yml")
-    assert NEW in host.read("/proc/driver/nvidia/version")
-
-    host.write("/run/reboot-required", "")
-    run_job(hosts, {"awx_schedule_name": SCHEDULE["name"]}, is_open=True)
     assert reboots(host) == 1
 
 

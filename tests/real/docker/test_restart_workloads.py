@@ -158,14 +158,13 @@ def test_workloads_return_after_an_update_that_restarts_docker_and_fails(host):
     containers = "(docker ps --format={{.Names}}; podman ps --format={{.Names}}) | sort"
     before = host.run(containers).stdout
     daemon = host.read("/run/docker.pid")
-    request = {"bcd_reboot_request": "update", "bcd_reboot_update_system": True}
 
-    assert "Cannot install the updates" in Login(host).play("reboot", **INVENTORY, **request).messages
+    assert "Cannot install the updates" in Login(host).play("patch", **INVENTORY).messages
     assert host.read("/run/docker.pid") != daemon
     assert host.run(containers).stdout == before
 
     host.write("/root/repaired", "")
-    maintain(host, "reboot", **request)
+    maintain(host, "patch")
     assert host.run(containers).stdout == before
     host.write("/etc/apt/sources.list", sources)
     host.run("apt-get update")

@@ -117,7 +117,7 @@ def keep_some_updates_back(host):
 def patch_day(site, month, **options):
     site.clock.sleep(MONTH_SECONDS)
     site.host.begin_month(month)
-    return site.run("reboot", request=f"month-{month}", update_system=True, overdue_days=45, **options)
+    return site.run("patch", overdue_days=45, **options)
 
 
 def left_out(host):
@@ -215,8 +215,8 @@ def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_s
     converge(site, {"nvidia-driver": {"branch": "580", "hold": True}})
 
     for month in (1, 2, 3):
-        run = patch_day(site, month)
-        assert "bettercompute.bcd.patch" in run.stats["not_patched"][NAME]
+        run = patch_day(site, month, update_driver=False)
+        assert "Set bcd_patch_update_driver: true." in run.stats["not_patched"][NAME]
     assert run.has_failed
     assert list(run.stats["overdue"]) == [NAME]
     assert left_out(host)["linux-image-generic"] == "KernelLock"
@@ -271,9 +271,9 @@ def test_the_advice_for_a_kernel_whose_module_is_not_published_yet(make_site):
     host.update_by_hand()
     host.begin_month(0)
     host.shell("rm -r /var/lib/apt/lists")  # apt ignores an index that is older than its own
-    run = site.run("reboot", request="advice", update_driver=True)
+    run = site.run("patch", request="advice", update_system=False, update_driver=True)
     assert "Run this again once the repositories have that module" in " ".join(run.summary.split())
 
     host.begin_month(1)
-    assert_done(site.run("reboot", request="advice", update_driver=True))
+    assert_done(site.run("patch", request="advice", update_system=False, update_driver=True))
     assert_healthy(host, driver_of("580", 1))

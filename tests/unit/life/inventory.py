@@ -44,7 +44,7 @@ VARIABLES = {
     "pauses": for_maintenance(pause_containers="notebook,llm-serve-1,transcoder"),
     "spares-servers": {SWITCH: False},
     "keeps-draining": for_maintenance(keep_draining=True),
-    "updates-driver": {"bcd_reboot_update_driver": True},
+    "updates-driver": {},  # with its patch tasks
 }
 
 

@@ -99,7 +99,11 @@ class Operations:
 
     def patch(self, *words):
         self.month += 1
-        self._play(f"reboot -e bcd_reboot_request=month-{self.month} -e bcd_reboot_patch_tasks=patch.yml", words)
+        request = f"-e bcd_reboot_request=month-{self.month} -e bcd_reboot_patch_tasks=patch.yml"
+        if "updates-driver" in self.life.traits:
+            self._play(f"patch {request} -e bcd_patch_update_system=false -e bcd_patch_update_driver=true", words)
+        else:
+            self._play(f"reboot {request}", words)
 
     def timer(self, *words):
         self._play("patch -e bcd_patch_unattended=true", words)

@@ -56,7 +56,7 @@ WALKS = {
     "converge omits the inventory": "operator: bad-driver; set 595; rollout; converge",
     "converge hides an interrupted patch": "slurm: patch kill@patch.yml; converge",
     "a reset takes a host with a mismatch": "operator: update; xid 95; reset",
-    "a driver that waits blocks the cure": "kubernetes updates-driver: set 580; converge; xid 79; reboot if-needed",
+    "a driver that waits blocks the cure": "kubernetes updates-driver: set 580; converge; xid 79; patch if-needed",
     "a locked driver stays in the patch's record": "slurm updates-driver: set 580-exact; xid 79",
     "a reset leaves a reboot's record": "slurm: update; reboot if-needed xid95@reboot; reset",
     "a second reboot never comes": "operator: update; set no-ecc; converge",

@@ -10,6 +10,7 @@ import shlex
 
 from tests.unit.maintenance.support.clock import Killed
 
+ONLY_DRIVER = {"update_system": False, "update_driver": True}
 WAITS = "Kernel 6.8.0-90.91 and its security fixes are kept back"
 
 
@@ -39,4 +40,4 @@ def kernel_locks(host):
 
 
 def update_both(site):
-    return site.run("reboot", request="kernel", update_driver=True)
+    return site.run("patch", request="kernel", **ONLY_DRIVER)

@@ -73,21 +73,17 @@ def fill_during_the_wait(monkeypatch, disk):
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize(
-    ("playbook", "given"),
-    [("patch", {}), ("reboot", {"request": "now", "update_system": True})],
-)
-def test_an_update_of_the_same_size_is_refused_until_it_has_the_advised_room(host, site, playbook, given):
+def test_an_update_of_the_same_size_is_refused_until_it_has_the_advised_room(host, site):
     disk = Disk(host, free=100)
     before = snapshot(host)
 
-    failure = site.run(playbook, **given).stats["failed"][NAME]
+    failure = site.run("patch").stats["failed"][NAME]
 
     assert "The file system / has 100 MiB free, but the packages need about 508 MiB." in failure
     assert "Free at least 408 MiB on /." in failure
     assert snapshot(host) == before
     disk.free = 508
-    assert_done(site.run(playbook, **given))
+    assert_done(site.run("patch"))
     assert host.apt.versions()["editor"] == "2"
 
 

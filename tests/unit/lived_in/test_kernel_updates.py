@@ -11,14 +11,8 @@ from functools import partial
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import read_updates
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import (
-    Scope,
-    describe_left_out,
-)
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed
@@ -27,7 +21,7 @@ from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
 from tests.unit.lived_in.slurm_node import SlurmNode
-from tests.unit.lived_in.steering import WAITS, kernel_locks, update_both
+from tests.unit.lived_in.steering import ONLY_DRIVER, WAITS, kernel_locks, update_both
 from tests.unit.lived_in.system_update import (
     DRIVER_UPDATES,
     NEW_KERNEL,
@@ -241,7 +235,7 @@ def test_fabric_manager_moves_with_a_held_dkms_driver(host, admin, site):
     held, services = set(host.apt.held), host.site_state()
     publish_updates(host)
     tasks = site.task_file("patch.yml", host.apt.upgrade)
-    assert_done(site.run("reboot", request="2026-12", patch_tasks=tasks, update_driver=True))
+    assert_done(site.run("patch", patch_tasks=tasks, **ONLY_DRIVER))
     assert host.kernels.running == NEW_KERNEL
     assert host.machine.loaded == DRIVER_UPDATES[580]
     assert host.faults() == []
@@ -391,20 +385,6 @@ def test_an_update_that_leaves_the_next_kernel_without_a_module_fails_its_check(
 
 
 @pytest.mark.slow
-def test_a_kernel_that_waits_for_the_driver_names_the_playbooks_own_variable(host, admin, site):
-    converge(admin, hold=True)
-    publish_updates(host)
-
-    for playbook in ("patch", "reboot"):
-        scope = Scope(follows_driver=False, playbook=playbook)
-        updates = read_updates(host, StateFiles(host), scope, refreshes=True, downloads=True, is_preview=False)
-        assert f"Set bcd_{playbook}_update_driver: true." in describe_left_out(updates["left_out"])
-
-    assert_done(update_both(site))
-    assert host.kernels.running == NEW_KERNEL
-
-
-@pytest.mark.slow
 def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):
     converge(admin, hold=True)
     host.apt.offer([Deb("openssl", "1")])
@@ -412,8 +392,9 @@ def test_an_update_of_only_the_driver_is_no_complete_patch(host, admin, site):
     host.apt.offer([Deb("openssl", "2")])
     publish_updates(host)
 
-    [message] = site.run("reboot", request="first", update_driver=True).stats["not_patched"].values()
+    [message] = site.run("patch", request="first", **ONLY_DRIVER).stats["not_patched"].values()
 
     assert "openssl" in message
-    assert "run patch" in message
-    assert site.run("reboot", request="second", update_driver=True, update_system=True).stats["not_patched"] == {}
+    assert "set bcd_patch_update_system: true" in message
+    assert site.run("patch", request="first", **ONLY_DRIVER).stats["rebooted"] == []
+    assert site.run("patch", request="first", **ONLY_DRIVER, bcd_patch_update_system=True).stats["not_patched"] == {}

@@ -12,6 +12,7 @@ import pytest
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.steering import ONLY_DRIVER
 from tests.unit.lived_in.system_update import (
     DRIVER_UPDATES,
     NEW_KERNEL,
@@ -71,19 +72,6 @@ def test_an_excluded_kernel_stays_back_whole(host, site):
 
 
 @pytest.mark.slow
-def test_the_update_of_reboot_obeys_the_exclusion_too(host, site):
-    publish_updates(host, driver=False)
-    exclusion = {"bcd_patch_exclude": [f"linux-image-{NEW_KERNEL}*"]}
-
-    run = site.run("reboot", request="2027-01", update_system=True, **exclusion)
-
-    assert_done(run)
-    assert run.stats["not_patched"] == {}
-    assert host.kernels.running == RELEASE
-    assert host.apt.versions()["openssl"] == "2"
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize("also", ["patch_tasks", "update_system", "if_needed"])
 def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, site, also):
     use_prebuilt_modules(host)
@@ -91,7 +79,7 @@ def test_an_excluded_kernel_is_not_blamed_on_its_prebuilt_module(host, admin, si
     publish_updates(host)
     given = {also: site.task_file("patch.yml", lambda: None) if also == "patch_tasks" else True}
 
-    run = site.run("reboot", request="2027-01", update_driver=True, bcd_patch_exclude=["linux-image-*"], **given)
+    run = site.run("patch", request="2027-01", bcd_patch_exclude=["linux-image-*"], **ONLY_DRIVER | given)
 
     assert "Kept back by bcd_patch_exclude" in run.summary
     assert "prebuilt module" not in run.summary
@@ -103,21 +91,10 @@ def test_an_excluded_driver_is_not_blamed_on_its_lock(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     publish_updates(host)
 
-    run = site.run("reboot", request="2027-01", update_driver=True, bcd_patch_exclude=["nvidia-utils*"])
+    run = site.run("patch", request="2027-01", **ONLY_DRIVER, bcd_patch_exclude=["nvidia-utils*"])
 
     assert "Kept back by bcd_patch_exclude" in run.summary
     assert "a unit's lock" not in run.summary
-
-
-@pytest.mark.slow
-def test_a_reboot_that_leaves_a_locked_kernel_names_the_fix(host, admin, site):
-    use_prebuilt_modules(host)
-    admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
-    publish_updates(host)
-
-    [message] = site.run("reboot", request="2027-01", update_system=True).stats["not_patched"].values()
-
-    assert "bettercompute.bcd.patch" in message
 
 
 @pytest.mark.slow
@@ -135,17 +112,15 @@ def test_a_kernel_that_is_locked_with_the_driver_follows_with_the_advised_option
 
 @pytest.mark.slow
 @pytest.mark.parametrize("pattern", [f"linux-image-{NEW_KERNEL}*", "^invalid.*$"])
-def test_a_reboot_without_an_update_ignores_the_exclusion(host, site, pattern):
+def test_a_reboot_ignores_the_exclusion(host, site, pattern):
     system_update(host, driver=False)
     assert_done(site.run("reboot", request="2027-01", bcd_patch_exclude=[pattern]))
     assert host.kernels.running == NEW_KERNEL
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("playbook", "given"), [("patch", {}), ("reboot", {"request": "2027-01", "update_driver": True})]
-)
-def test_the_driver_stays_back_if_it_needs_an_excluded_package(host, admin, site, playbook, given):
+@pytest.mark.parametrize("given", [{}, {"request": "2027-01", **ONLY_DRIVER}], ids=str)
+def test_the_driver_stays_back_if_it_needs_an_excluded_package(host, admin, site, given):
     """The package is no part of the driver, so only the driver's transaction shows that it would move."""
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     before = host.apt.versions()
@@ -154,10 +129,10 @@ def test_the_driver_stays_back_if_it_needs_an_excluded_package(host, admin, site
     packages.remove(tools)
     host.apt.offer([*packages, tools._replace(depends=f"{tools.depends}, openssl (>= 2)")])
 
-    assert not site.run(playbook, bcd_patch_exclude=["openssl"], **given).has_failed
+    assert not site.run("patch", bcd_patch_exclude=["openssl"], **given).has_failed
 
     assert host.apt.versions() == before
-    assert not site.run(playbook, **{**given, "request": "2027-02"}).has_failed
+    assert not site.run("patch", **{**given, "request": "2027-02"}).has_failed
     assert host.machine.loaded == DRIVER_UPDATES[580]
 
 

@@ -42,7 +42,7 @@ from tests.unit.lived_in.workstation import Workstation
 OLD_DRIVER, NEW_DRIVER = "580.105.08", DRIVER_UPDATES[580]
 UNITS = {"nvidia-driver": {"branch": "580", "hold": True}}
 TIMER = {"bcd_maintenance_unattended": True}
-PATCH_DAY = {"request": "2026-12", "if_needed": True, "update_system": True, "update_driver": True}
+PATCH_DAY = {"request": "2026-12", "if_needed": True}
 
 
 @pytest.fixture
@@ -127,13 +127,13 @@ def test_it_ends_in_service_and_lasts_until_the_next_kernel(host, admin, site):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("timer", [{}, TIMER], ids=["attended", "timer"])
-@pytest.mark.parametrize(("playbook", "given"), [("patch", {}), ("reboot", PATCH_DAY)])
-def test_on_the_old_kernel_it_returns_unpatched_without_a_reboot(host, admin, site, playbook, given, timer):
-    fail_patch(site, playbook, **given, **timer)
+@pytest.mark.parametrize("given", [{}, PATCH_DAY], ids=str)
+def test_on_the_old_kernel_it_returns_unpatched_without_a_reboot(host, admin, site, given, timer):
+    fail_patch(site, **given, **timer)
     choose_old_kernel_at_console(host)
 
     for _hour in range(2):
-        run = site.run(playbook, **given, **timer)
+        run = site.run("patch", **given, **timer)
         assert not run.has_failed
         assert "reboot" not in run.by_host[NAME]
         assert "still the default" in run.stats["not_patched"][NAME]
@@ -141,7 +141,7 @@ def test_on_the_old_kernel_it_returns_unpatched_without_a_reboot(host, admin, si
 
 
 @pytest.mark.safeguard
-@pytest.mark.parametrize(("playbook", "given"), [("patch", {}), ("reboot", PATCH_DAY), ("reboot", {"request": "now"})])
+@pytest.mark.parametrize(("playbook", "given"), [("patch", {}), ("reboot", {"request": "now"})])
 def test_no_later_run_boots_the_bad_kernel(host, site, playbook, given):
     fail_patch(site)
     choose_old_kernel_at_console(host)

@@ -11,10 +11,11 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.lived_in.maintenance import assert_done, snapshot
+from tests.unit.lived_in.steering import ONLY_DRIVER
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, publish_updates, use_prebuilt_modules
 from tests.unit.lived_in.workstation import Workstation
 
-PATCH_DAY = {"request": "2026-12", "update_system": True}
+PATCH_DAY = {"request": "2026-12"}
 
 
 @pytest.fixture
@@ -35,14 +36,14 @@ def run_with_failing(site, verb, **given):
         return host.apt.get(host, argv)
 
     host.programs["apt-get"] = apt_get
-    run = site.run("reboot", **PATCH_DAY, **given)
+    run = site.run("patch", **PATCH_DAY, **given)
     host.programs["apt-get"] = host.apt.get
     assert run.has_failed
     return run
 
 
 def next_settings(run):
-    return dict(re.findall(r"-e bcd_reboot_(\w+)=(\S*)", run.summary.partition("Next:")[2]))
+    return dict(re.findall(r"-e (bcd_\w+)=(\S*)", run.summary.partition("Next:")[2]))
 
 
 def _installations(host):
@@ -53,7 +54,7 @@ def _installations(host):
 def test_the_driver_comes_first_and_the_sites_tasks_last(host, admin, site):
     admin.converge({"nvidia-driver": {"branch": "580", "hold": True}})
     host.calls.clear()
-    run = site.run("reboot", **PATCH_DAY, update_driver=True, patch_tasks=site.task_file("patch.yml", lambda: None))
+    run = site.run("patch", **PATCH_DAY, patch_tasks=site.task_file("patch.yml", lambda: None))
 
     assert_done(run)
     assert re.search("(?s)apt-get .*install .*nvidia.*apt-get .*dist-upgrade", "\n".join(_installations(host)))
@@ -63,39 +64,30 @@ def test_the_driver_comes_first_and_the_sites_tasks_last(host, admin, site):
     assert "libnvidia-compute-580" in host.apt.held
 
 
-def test_neither_a_preview_nor_a_run_without_a_request_updates(host, site):
-    before = snapshot(host)
-    preview = site.run("reboot", **PATCH_DAY, dry_run=True).printed
-    assert "Patch and reboot" in preview
-    assert "every package that is not locked" in preview
-    assert "Not patched (1)" in site.run("reboot", update_system=True).printed
-    assert snapshot(host) == before
-
-
 def test_an_image_based_host_is_refused_untouched(host, site):
     host.put("/run/ostree-booted", "")
     before = snapshot(host)
-    summary = site.run("reboot", **PATCH_DAY).summary
+    summary = site.run("patch", **PATCH_DAY).summary
     assert "updated with rpm-ostree" in summary
     assert snapshot(host) == before
 
-    assert re.search("bcd_reboot_update_system: false .* bcd_reboot_patch_tasks", summary)
+    assert re.search("bcd_patch_update_system: false .* bcd_patch_tasks", summary)
     tasks = site.task_file("patch.yml", lambda: None)
-    assert_done(site.run("reboot", request="2026-12", update_system=False, patch_tasks=tasks))
+    assert_done(site.run("patch", bcd_patch_update_system=False, bcd_patch_tasks=tasks))
 
 
 def test_a_failed_refresh_leaves_the_host_untouched(host, site):
     before = snapshot(host)
     assert "Cannot refresh the package index" in run_with_failing(site, "update").summary
     assert snapshot(host) == before
-    assert_done(site.run("reboot", **PATCH_DAY))
+    assert_done(site.run("patch", **PATCH_DAY))
 
 
 def test_a_failed_download_leaves_the_host_untouched(host, site):
     failure = Answer(100, "", "E: You don't have enough free space in /var/cache/apt/archives/.\n")
     host.programs["apt-get"] = lambda _host, argv: failure if "--download-only" in argv else host.apt.get(host, argv)
     before = snapshot(host)
-    assert "Cannot download the updates" in site.run("reboot", **PATCH_DAY).summary
+    assert "Cannot download the updates" in site.run("patch", **PATCH_DAY).summary
     assert snapshot(host) == before
 
 
@@ -116,28 +108,29 @@ def test_patch_previews_installs_and_then_has_nothing_to_do(host, site):
 def test_a_mismatch_does_not_wait_for_the_mirror_nor_finish_the_request(host, site):
     host.apt.upgrade()
     run = run_with_failing(site, "update")
-    assert_done(site.run("reboot", **PATCH_DAY | next_settings(run)))
+    assert_done(site.run("patch", **PATCH_DAY | next_settings(run)))
     assert host.faults() == []
-    assert "Updating the system" in site.run("reboot", **PATCH_DAY).printed
+    assert "Updating the system" in site.run("patch", **PATCH_DAY).printed
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("other", [{}, {"request": "2026-12", "update_driver": True}], ids=str)
-def test_only_the_printed_command_finishes_a_failed_update(host, site, other):
+@pytest.mark.parametrize(
+    ("playbook", "given"), [("reboot", {}), ("patch", {"request": "2026-12", **ONLY_DRIVER})], ids=str
+)
+def test_only_the_printed_command_finishes_a_failed_update(host, site, playbook, given):
     assert "Failed to fetch" in run_with_failing(site, "dist-upgrade").summary
-    run = site.run("reboot", **other)
+    run = site.run(playbook, **given)
     assert "would not finish" in run.summary
 
-    assert_done(site.run("reboot", **next_settings(run)))
+    assert_done(site.run("patch", **next_settings(run)))
     assert host.kernels.running == NEW_KERNEL
-    assert "Already finished" in site.run("reboot", **PATCH_DAY).printed
+    assert "Already finished" in site.run("patch", **PATCH_DAY).printed
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_in_inventory", [True, False])
-def test_an_empty_task_file_gives_a_failed_update_up(host, site, is_in_inventory):
+def test_an_empty_task_file_gives_a_failed_update_up(host, site):
     before = host.apt.versions()
     run_with_failing(site, "dist-upgrade")
     empty = site.task_file("empty.yml", lambda: None)
-    assert_done(site.run("reboot", patch_tasks=empty, update_system=is_in_inventory))
+    assert_done(site.run("reboot", patch_tasks=empty))
     assert host.apt.versions() == before

@@ -10,10 +10,10 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import snapshot
+from tests.unit.lived_in.steering import ONLY_DRIVER
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates
 from tests.unit.lived_in.workstation import Workstation
 
-PATCH_DAY = {"request": "2026-12", "update_system": True}
 REMOVES_CUDA = Answer(0, "Remv libnvidia-compute-580 [580.95.05-0ubuntu1]\n")
 UNRESOLVABLE = Answer(100, "", "E: Unable to correct problems, you have held broken packages.\n")
 
@@ -43,7 +43,7 @@ def test_an_unsafe_update_is_refused_before_the_drain(host, site, simulation, re
     before = snapshot(host)
     drains = []
 
-    run = site.run("reboot", **PATCH_DAY, drain_tasks=site.task_file("drain.yml", lambda: drains.append(host)))
+    run = site.run("patch", drain_tasks=site.task_file("drain.yml", lambda: drains.append(host)))
 
     assert reason in run.summary
     assert drains == []
@@ -54,7 +54,7 @@ def test_an_update_that_becomes_unsafe_during_the_drain_is_not_installed(host, s
     before = host.apt.versions()
     change_mirror = site.task_file("drain.yml", lambda: simulate_update_as(host, REMOVES_CUDA))
 
-    run = site.run("reboot", **PATCH_DAY, drain_tasks=change_mirror)
+    run = site.run("patch", drain_tasks=change_mirror)
 
     assert host.apt.versions() == before
     assert run.has_failed
@@ -66,24 +66,24 @@ def test_an_update_that_removes_slurmd_is_refused(host, site):
     host.apt.set_up([["slurmd"]])
     simulate_update_as(host, Answer(0, "Remv slurmd [23.11]\n"))
 
-    assert "would remove slurmd" in site.run("reboot", **PATCH_DAY).summary
+    assert "would remove slurmd" in site.run("patch").summary
 
 
 @pytest.mark.slow
 def test_the_advice_for_an_unmanaged_driver_lets_it_be_updated(host, admin, site):
-    request = {"request": "2026-12", "update_driver": True}
-    assert 'converge nvidia-driver with branch: "580"' in site.run("reboot", **request).summary
+    request = {"request": "2026-12", **ONLY_DRIVER}
+    assert 'converge nvidia-driver with branch: "580"' in site.run("patch", **request).summary
 
     admin.converge({"nvidia-driver": {"branch": "580"}})
 
-    assert not site.run("reboot", **request).has_failed
+    assert not site.run("patch", **request).has_failed
     assert host.machine.loaded == DRIVER_UPDATES[580]
 
 
 def test_the_update_of_an_unmanaged_driver_is_not_reported_as_done(host, site):
     before = snapshot(host)
 
-    run = site.run("reboot", request="2026-12", update_driver=True)
+    run = site.run("patch", request="2026-12", **ONLY_DRIVER)
 
     assert snapshot(host) == before
     assert "bcd does not manage driver" in run.summary

@@ -21,9 +21,6 @@ from tests.updates import update_system
 
 V100 = "0x1db4"
 H100 = "0x2330"
-on_both_playbooks = pytest.mark.parametrize(
-    ("playbook", "given"), [("patch", {}), ("reboot", {"request": "now", "update_system": True, "update_driver": True})]
-)
 
 
 @pytest.fixture
@@ -90,15 +87,14 @@ def test_an_undeclared_driver_leaves_only_a_dropped_branch_and_keeps_its_gpus(ho
 
 
 @pytest.mark.slow
-@on_both_playbooks
-def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, given):
+def test_the_fix_from_a_kernel_without_a_module(host, admin, site):
     admin.converge(UNITS)
     publish_updates(host)
     host.kernels.failing_builds.add(NEW_KERNEL)
-    failure = site.run(playbook, **given).stats["failed"][NAME]
+    failure = site.run("patch").stats["failed"][NAME]
 
     follow(host, f"`{' && '.join(advised_commands(failure))}`")
-    run = site.run(playbook, **given, **exclusion(failure))
+    run = site.run("patch", **exclusion(failure))
 
     assert_done(run)
     assert run.stats["not_patched"] == {}
@@ -108,15 +104,14 @@ def test_the_fix_from_a_kernel_without_a_module(host, admin, site, playbook, giv
 
 
 @pytest.mark.slow
-@on_both_playbooks
-def test_an_older_default_kernel_is_on_purpose_if_kernels_are_excluded(host, admin, site, playbook, given):
+def test_an_older_default_kernel_is_on_purpose_if_kernels_are_excluded(host, admin, site):
     admin.converge(UNITS)
     host.kernels.failing_builds.add(NEW_KERNEL)
     system_update(host, driver=False)
     choose_old_kernel(host)
     publish_openssl(site, "3")
 
-    run = site.run(playbook, **given, bcd_patch_exclude=["linux-*"])
+    run = site.run("patch", bcd_patch_exclude=["linux-*"])
 
     assert_done(run)
     assert run.stats["not_patched"] == {}
@@ -144,18 +139,17 @@ def test_the_advice_to_stay_on_an_older_kernel_works_and_condemns_none(host, adm
 
 
 @pytest.mark.safeguard
-@on_both_playbooks
-def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, site, playbook, given):
+def test_a_kernel_that_does_not_fit_is_refused_before_the_drain(host, admin, site):
     admin.converge(UNITS)
     publish_updates(host)
     limit_boot(host, free_mib=2)
     before = snapshot(host)
 
-    failure = site.run(playbook, **given).stats["failed"][NAME]
+    failure = site.run("patch").stats["failed"][NAME]
 
     assert f"/boot has 2 MiB free, but kernel {NEW_KERNEL} needs about 70 MiB" in failure
     assert snapshot(host) == before
-    assert_done(site.run(playbook, **given, **exclusion(failure)))
+    assert_done(site.run("patch", **exclusion(failure)))
 
 
 @pytest.mark.slow
@@ -178,16 +172,15 @@ def test_a_full_boot_with_a_spare_kernel_advises_only_its_removal(host, site):
         host.put(path, "")
     publish_updates(host)
     limit_boot(host, free_mib=2)
-    request = {"request": "now", "update_system": True}
 
-    failure = site.run("reboot", **request).stats["failed"][NAME]
+    failure = site.run("patch").stats["failed"][NAME]
     assert f"Remove the packages of kernel {spare}" in failure
     assert "bcd_patch_exclude" not in failure
 
     for path in files:
         host.remove(path)
     limit_boot(host, free_mib=72)
-    assert_done(site.run("reboot", **request))
+    assert_done(site.run("patch"))
 
 
 @pytest.mark.slow

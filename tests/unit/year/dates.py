@@ -17,9 +17,5 @@ def start_of(month):
     return calendar.timegm((2029 + years, index + 1, 1, 0, 0, 0))
 
 
-def request_at(now):
-    return time.strftime("%Y-%m", time.gmtime(now))
-
-
 def stamp(now):
     return time.strftime("%a %Y-%m-%d %H:%M", time.gmtime(now))

@@ -354,10 +354,7 @@ class UrgentPatch(ManualRun):
         super().begin(pool)
 
     def start(self, pool):
-        if pool.playbook == "patch":
-            pool.run_by_hand("patch", bcd_patch_since=time.strftime("%Y-%m-%d", time.gmtime(self.begins)))
-        else:
-            pool.run_by_hand("reboot", bcd_reboot_request="urgent", bcd_reboot_update_system=True)
+        pool.run_by_hand("patch", bcd_patch_since=time.strftime("%Y-%m-%d", time.gmtime(self.begins)))
 
     def is_done(self, host):
         return float(host.release.version) > self.month

@@ -132,7 +132,7 @@ class Judge:
 
     def _awaits_window_for_retest(self):
         """Return whether a repaired host may still wait for its window. Only a test shows bcd the repair."""
-        if f"bcd_{self.pool.playbook}_window" not in self.pool.recipe:
+        if "bcd_patch_window" not in self.pool.recipe:
             return False
         updates = [fault for fault in self.pool.faults if isinstance(fault, BadUpdate)]
         return any(

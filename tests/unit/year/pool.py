@@ -32,9 +32,9 @@ from .speed import speed_up
 from .timers import PatchTimer, ResetTimer
 
 
-def open_pool(kind, size, faults, seed, write=print, playbook="patch"):
+def open_pool(kind, size, faults, seed, write=print):
     """Yield a pool that will have those of the faults that apply to its kind. `write` gets its log."""
-    return _open([KINDS[kind]] * size, faults, seed, write, playbook)
+    return _open([KINDS[kind]] * size, faults, seed, write)
 
 
 @contextmanager
@@ -47,7 +47,7 @@ def open_small_world(world, faults, seed, write=print):
 
 
 @contextmanager
-def _open(classes, faults, seed, write, playbook):
+def _open(classes, faults, seed, write):
     with ExitStack() as stack:
         folder = Path(stack.enter_context(TemporaryDirectory()))
         stack.callback(time.tzset)
@@ -63,7 +63,7 @@ def _open(classes, faults, seed, write, playbook):
             hosts[name].join(name)
             if build.runs_ansible:
                 run_ansible_on(hosts[name], monkeypatch)
-        pool = Pool(hosts, [fault for fault in faults if classes[0].kind in fault.kinds], seed, write, playbook)
+        pool = Pool(hosts, [fault for fault in faults if classes[0].kind in fault.kinds], seed, write)
         connect(monkeypatch, pool.host)
         monkeypatch.setattr(machine, "open_machine", lambda: pool.host)
         stack.enter_context(controller_side(pool.clock))
@@ -71,16 +71,15 @@ def _open(classes, faults, seed, write, playbook):
 
 
 class Pool(Site):
-    """`host` is the one on which the current operation runs. The patch timer starts `playbook`."""
+    """`host` is the one on which the current operation runs."""
 
-    def __init__(self, hosts, faults, seed, write, playbook):
+    def __init__(self, hosts, faults, seed, write):
         modules = SimpleNamespace(module=lambda name, check, **params: result_of(name, params, check))
         super().__init__(next(iter(hosts.values())), modules, folder=None)
         self.hosts, self.faults, self.seed, self.write = hosts, faults, seed, write
         self.machines = {name: SimpleNamespace(name=name, pool="gpus") for name in hosts}
-        self.recipe = read_recipe(playbook, has_scheduler=self.host.has_scheduler)
+        self.recipe = read_recipe(has_scheduler=self.host.has_scheduler)
         self.budget = len(hosts) * int(self.recipe["bcd_reset_max_unavailable"].removesuffix("%")) // 100
-        self.playbook = playbook
         self.month = 0
         self.newest_kernel = NEW_KERNEL
         self.active_faults = []

@@ -8,33 +8,20 @@ from __future__ import annotations
 import yaml
 
 from tests import manual
-from tests.unattended import as_in_1_4_0
 from tests.unit.lived_in.playbooks import SiteRun
 from tests.unit.maintenance.support.fleet import TIMEOUTS, UNREACHABLE
 
-from .dates import DAY, request_at
+from .dates import DAY
 
 POLL_SECONDS = 100  # at least, because polls would take most of the CPU time
 
 
-def patch_variables(playbook, now):
-    """Return what the timer passes: nothing to patch, and to reboot what release 1.4.0 taught."""
-    if playbook == "patch":
-        return {}
-    return {
-        "bcd_reboot_request": request_at(now),
-        "bcd_reboot_update_system": True,
-    }
-
-
-def read_recipe(playbook, *, has_scheduler):
+def read_recipe(*, has_scheduler):
     recipe = yaml.safe_load(manual.FILES["group_vars/all/maintenance.yml"])
     recipe |= yaml.safe_load(manual.FILES["group_vars/all/reset.yml"])
     if not has_scheduler:
         recipe |= yaml.safe_load(manual.FILES["group_vars/servers/maintenance.yml"])
-    if playbook == "patch":
-        return recipe
-    return {as_in_1_4_0(name): value for name, value in recipe.items()}
+    return recipe
 
 
 class TimerRun(SiteRun):

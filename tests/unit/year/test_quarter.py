@@ -28,10 +28,9 @@ QUARTERS = {
 }
 
 
-def violations(kind, planned, months=3, playbook="patch", **variables):
-    with open_pool(kind, 8, planned, seed=1, playbook=playbook) as pool:
-        if playbook == "patch":
-            pool.hold_drivers()
+def violations(kind, planned, months=3, **variables):
+    with open_pool(kind, 8, planned, seed=1) as pool:
+        pool.hold_drivers()
         pool.recipe.update(variables)
         for _month in range(months):
             pool.live_month()
@@ -55,11 +54,6 @@ def test_a_whole_cluster_needs_nobody_for_its_slow_host_or_a_canarys_repair(kind
     assert pool.judge.alarm_days == set()
     assert pool.judge.unpatched() == []
     assert pool.faults[0].was_met
-
-
-def test_the_properties_hold_under_the_monthly_reboot_request():
-    planned = [faults.AdminDrain(2), faults.Xid79(2, day=12), faults.UnbootableUpdate(3)]
-    assert violations("slurm", planned, playbook="reboot") == {}
 
 
 @pytest.mark.matrix

@@ -14,15 +14,15 @@ from tests.unit.year.dates import DAY, HOUR, start_of
 from tests.unit.year.faults import BadUpdate, MirrorOutage
 from tests.unit.year.hosts import release_of
 from tests.unit.year.pool import open_pool
-from tests.unit.year.runs import TimerRun, patch_variables
+from tests.unit.year.runs import TimerRun
 
 pytestmark = pytest.mark.slow
 
 
 @contextmanager
-def one_host(kind, playbook="patch"):
+def one_host(kind):
     """Yield a pool and its host on a Monday at midnight."""
-    with open_pool(kind, 1, [], seed=1, playbook=playbook) as pool:
+    with open_pool(kind, 1, [], seed=1) as pool:
         pool.clock.now = start_of(1)
         pool.month = 1
         pool.publish(release_of(1))
@@ -31,7 +31,7 @@ def one_host(kind, playbook="patch"):
 
 def patch(pool, *, after):
     pool.clock.now += after
-    run = TimerRun(pool, pool.playbook, **patch_variables(pool.playbook, pool.clock.now))
+    run = TimerRun(pool, "patch")
     run.play()
     return run
 
@@ -68,7 +68,7 @@ def test_the_timer_tests_a_failed_server_once_a_day():
 
 
 def test_a_pool_moves_to_patch_in_the_middle_of_a_round():
-    with open_pool("slurm", 4, [], seed=1, playbook="reboot") as pool:
+    with open_pool("slurm", 4, [], seed=1) as pool:
         pool.clock.now = start_of(1)
         pool.publish(release_of(1))
         busy = list(pool.hosts.values())[1:]
@@ -77,10 +77,10 @@ def test_a_pool_moves_to_patch_in_the_middle_of_a_round():
         assert patch(pool, after=HOUR).stats["rebooted"] == ["node-01"]
         path = "/var/lib/bcd-hostconfig/kept-drain.json"
         drain = json.loads(busy[0].text(path))
-        del drain["windows"]  # as in release 1.4.0
+        del drain["windows"]  # as release 1.4.0 wrote it
+        drain.update(playbook="reboot", settings=["bcd_reboot_request=2029-01", "bcd_reboot_update_system=true"])
         busy[0].files[path] = busy[0].files[path]._replace(text=json.dumps(drain))
 
-        pool.playbook = "patch"
         pool.publish(release_of(1, is_fix=True))
         assert patch(pool, after=HOUR).stats["rebooted"] == []
         pool.select("node-02")
@@ -94,9 +94,8 @@ def test_a_pool_moves_to_patch_in_the_middle_of_a_round():
         assert not any(host.is_out for host in busy)
 
 
-@pytest.mark.parametrize("playbook", ["patch", "reboot"])
-def test_each_outage_of_the_mirror_is_a_wait_for_a_day(playbook):
-    with one_host("slurm", playbook) as (pool, host):
+def test_each_outage_of_the_mirror_is_a_wait_for_a_day():
+    with one_host("slurm") as (pool, host):
         host.start_job()
         outage = MirrorOutage(1)
         for is_drained in (False, True):
@@ -116,10 +115,9 @@ def test_each_outage_of_the_mirror_is_a_wait_for_a_day(playbook):
         assert not host.is_out
 
 
-@pytest.mark.parametrize("playbook", ["patch", "reboot"])
-def test_an_attended_run_fails_at_once_without_its_mirror(playbook):
-    with one_host("slurm", playbook) as (pool, host):
-        pool.recipe[f"bcd_{playbook}_unattended"] = False
+def test_an_attended_run_fails_at_once_without_its_mirror():
+    with one_host("slurm") as (pool, host):
+        pool.recipe["bcd_patch_unattended"] = False
         MirrorOutage(1).begin(pool)
 
         assert patch(pool, after=HOUR).stats["reasons"] == {host.name: "UpdateFailed"}

@@ -8,7 +8,6 @@ from __future__ import annotations
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.window import parse_windows
 
 from .dates import DAY, HOUR
-from .runs import patch_variables
 
 LONGEST_DRAIN = 7 * DAY
 
@@ -68,16 +67,8 @@ class Timer:
 
 
 class PatchTimer(Timer):
-    @property
-    def window_variable(self):
-        return f"bcd_{self.playbook}_window"
-
-    @property
-    def playbook(self):
-        return self.pool.playbook
-
-    def variables(self):
-        return patch_variables(self.playbook, self.pool.clock.now)
+    playbook = "patch"
+    window_variable = "bcd_patch_window"
 
     def hosts_with_work(self):
         unpatched = self.pool.judge.unpatched()

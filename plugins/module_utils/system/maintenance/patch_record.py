@@ -104,7 +104,7 @@ class Attempt(NamedTuple):
         """By default, patch updates the system, and the driver whenever it updates the system."""
         values = {"patch_tasks": self.tasks, "request": self.request}
         if not self.updates_system:
-            values.update(update_system="false", if_needed="" if self.tasks or self.request else "true")
+            values.update(update_system="false", if_needed="" if self.tasks or self.updates_driver else "true")
         if self.updates_driver != self.updates_system:
             values.update(update_driver=str(self.updates_driver).lower())
         return values

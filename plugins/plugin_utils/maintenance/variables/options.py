@@ -70,7 +70,7 @@ def read_patch_options(variables: Variables, now: float) -> Options:
         given["every"] = "month"
     if patch.every:
         given.setdefault("overdue_days", OVERDUE_DAYS[patch.every])
-    if not (patch.update_system or patch.patch_tasks or patch.if_needed or (patch.update_driver and patch.request)):
+    if not (patch.update_system or patch.update_driver or patch.patch_tasks or patch.if_needed):
         raise InvalidVariable(
             "update_system is false, so patch would install nothing. Set bcd_patch_update_system: true, or name a task "
             "file that updates the host in bcd_patch_tasks."

@@ -13,6 +13,7 @@ from tests.unit.maintenance.support.timer import Timer
 
 OLD, NEW, NEWER = "6.8.0-88-generic", "6.8.0-90-generic", "6.8.0-91-generic"
 COMMAND = ["ansible-playbook", "bettercompute.bcd.reboot"]
+PATCH_COMMAND = ["ansible-playbook", "bettercompute.bcd.patch"]
 XID_79 = {**XID, "code": "xid-79", "verdict": "reboot"}
 OWN_TASKS = {"patch_tasks": "patch.yml"}
 ATTENDED = {"bcd_maintenance_unattended": False}
@@ -24,8 +25,8 @@ class KernelPool(Timer):
 
     def __init__(self, folder, size=4, **settings):
         super().__init__(folder, size)
-        update = {} if "patch_tasks" in settings else {"update_system": True}
-        self.settings = {"bcd_maintenance_unattended": True, "hook": self._play, "argv": COMMAND, **update, **settings}
+        update = {"argv": COMMAND} if "patch_tasks" in settings else {"update_system": True, "argv": PATCH_COMMAND}
+        self.settings = {"bcd_maintenance_unattended": True, "hook": self._play, **update, **settings}
         self.offered = NEW
         self.boot_defaults = {}
         self.following = self.broken = ""
@@ -73,7 +74,7 @@ def test_a_sick_canary_stops_the_next_rack_before_any_drain(tmp_path, settings):
     assert "xid-119" in run.stats["failed"]["a1"]
     assert "slurm_node draining" not in run.by_host["a1"]
     assert pool.having_installed(NEW) == ["a0"]
-    assert run.text.endswith("-e bcd_reboot_ignore_failed=a0")
+    assert run.text.endswith(f"-e bcd_{'reboot' if settings else 'patch'}_ignore_failed=a0")
 
 
 @pytest.mark.slow

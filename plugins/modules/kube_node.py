@@ -25,7 +25,7 @@ options:
     description:
       - V(cordoned) marks the Node unschedulable.
       - V(drained) also evicts its pods, except DaemonSet pods and static pods. Data in emptyDir volumes is lost.
-        Unless O(wait_for_jobs) is set, this also ends the pods of Jobs and pods without a controller.
+        It evicts no job, and waits for those as O(wait_for_jobs) describes.
       - A drain waits only for the pods that existed when it began. A replacement that lands on the same Node, for
         example because it tolerates the cordon, stays and is listed in RV(notes).
       - While a PodDisruptionBudget or a webhook refuses the eviction of a pod, the Node's other pods stay.
@@ -39,18 +39,18 @@ options:
     required: true
   timeout:
     description:
-      - The number of seconds to wait for pods to be evicted with O(state=drained).
+      - The number of seconds to wait for jobs to finish and pods to be evicted with O(state=drained).
       - A refused eviction is repeated until then. A duration such as V(10m) is accepted too.
     type: int
     default: 300
   wait_for_jobs:
     description:
-      - With O(state=drained), let jobs finish within O(timeout) instead of evicting them. Other pods are evicted.
+      - With O(state=drained), let jobs finish within O(timeout) and evict only the other pods. V(false) evicts both.
       - A job is a pod of a Job, another pod whose C(restartPolicy) is C(Never) or C(OnFailure), or a pod without a
         controller. One that starts despite the cordon is waited for too. Longhorn's instance manager is not a job.
       - To keep the Node cordoned through a long wait, repeat O(state=cordoned) until RV(jobs) is empty, and then drain.
     type: bool
-    default: false
+    default: true
     version_added: 1.1.0
   servers:
     description:
@@ -90,8 +90,8 @@ notes:
     so run a failing plugin by hand. Under the device plugin it cannot write to C(/root).
   - A drain finds the protected pods with a server-side dry run, and repeats their real eviction. Pods that share a
     controller go next, because a dry run does not show that their budget allows only some of them. The rest go last.
-  - An evicted pod of a Job counts against its C(backoffLimit). With O(wait_for_jobs), a pod that does not end, such as
-    a notebook without a controller, keeps the Node from being drained until it is in O(servers).
+  - An evicted pod of a Job counts against its C(backoffLimit). A job that does not end, such as a notebook without a
+    controller, keeps the Node from being drained until it is in O(servers).
 seealso:
   - module: bettercompute.bcd.k8s_join
   - module: bettercompute.bcd.host_info
@@ -242,7 +242,7 @@ OPTIONS = {
     "timeout": {"type": "int", "default": 300},
     "keep_cordon": {"type": "bool", "default": False},
     "evict_at_once": {"type": "bool", "default": False},
-    "wait_for_jobs": {"type": "bool", "default": False},
+    "wait_for_jobs": {"type": "bool", "default": True},
     "servers": {"type": "list", "elements": "str", "default": []},
     "jobs": {"type": "list", "elements": "str", "default": []},
     **GROUP_OPTIONS,

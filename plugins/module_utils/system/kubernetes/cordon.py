@@ -52,7 +52,7 @@ class Settings(NamedTuple):
 
     state: str
     timeout: int = 300
-    wait_for_jobs: bool = False
+    wait_for_jobs: bool = True
     keep_cordon: bool = False  # after a drain that failed
     evict_at_once: bool = False  # even while a pod is protected
     servers: tuple[str, ...] = ()  # patterns of pods
@@ -101,7 +101,7 @@ def check(options: Mapping[str, Any]) -> Settings:
     return Settings(
         options["state"],
         options["timeout"],
-        wait_for_jobs=bool(options.get("wait_for_jobs") or options.get("jobs")),
+        wait_for_jobs=options.get("wait_for_jobs") is not False or bool(options.get("jobs")),
         keep_cordon=bool(options.get("keep_cordon")),
         evict_at_once=bool(options.get("evict_at_once")),
         servers=tuple(options.get("servers") or ()),
@@ -302,7 +302,8 @@ def _report_remaining_pods(
         builder.wait(
             "Busy",
             f"{remaining} did not finish on node {node.name} within {settings.timeout} seconds{undone}. "
-            "Run again later, or raise the timeout.",
+            "Run again later, or raise the timeout. To evict jobs, set bcd_maintenance_wait_for_jobs=false, or "
+            "wait_for_jobs: false in kube_node.",
         )
         return
     if refusal:

@@ -303,7 +303,7 @@ class Machine:
         check: bool,
         state: str,
         timeout: int = 300,
-        wait_for_jobs: bool = False,
+        wait_for_jobs: bool = True,
         keep_cordon: bool = False,
         evict_at_once: bool = False,
         **_declarations: list[str],

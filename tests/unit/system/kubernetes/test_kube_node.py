@@ -208,9 +208,9 @@ def test_the_cordon_that_a_release_set_with_kubectl_is_shared_and_lifted(host, c
 # -- pods
 
 
-def test_all_pods_but_daemonset_pods_are_evicted(host: KubeHost, cluster: Cluster) -> None:
+def test_servers_are_evicted_and_daemonset_pods_stay(host: KubeHost, cluster: Cluster) -> None:
     cluster.pod("web", NODE)
-    cluster.pod("bare", NODE, owner="")
+    cluster.pod("db", NODE, owner="StatefulSet")
     cluster.pod("agent", NODE, namespace="kube-system", owner="DaemonSet")
     done = set_node_state(host, "drained")
     assert done.state == "converged"
@@ -379,10 +379,7 @@ def test_a_volume_server_does_not_hold_back_the_pods_that_it_waits_for(host, clu
     cluster.pods["default", "longhorn"]["spec"]["restartPolicy"] = "Never"
     budget = cluster.budget("longhorn", "longhorn")
     during_the_wait(host, monkeypatch, lambda: setattr(budget, "allowed", int("app" not in pod_names(cluster))))
-    assert (
-        promises.converge_unit(UNIT, host, {"state": "drained", "timeout": 30, "wait_for_jobs": True}).state
-        == "converged"
-    )
+    assert promises.converge_unit(UNIT, host, {"state": "drained", "timeout": 30}).state == "converged"
 
 
 # -- what does not answer
@@ -566,13 +563,18 @@ def test_every_result_lists_the_jobs_and_the_pods_to_drain(task: Any, state: str
     assert result["pods"] == [*JOBS, "default/web"]
 
 
-def test_by_default_a_drain_evicts_jobs(task: Any, cluster: Cluster) -> None:
-    assert task("drained")["pods"] == []
+def test_a_drain_evicts_jobs_only_with_the_printed_option(task: Any, cluster: Cluster) -> None:
+    cluster.pod("queue", NODE, owner="StatefulSet")
+    cluster.pods["default", "queue"]["metadata"]["labels"] = {"bcd.dev/workload": "job"}
+    assert "wait_for_jobs: false in kube_node" in task("drained")["msg"]
+    assert sorted(name for _namespace, name in cluster.pods) == ["agent", "bare", "batch", "done", "queue", "torch"]
+
+    assert task("drained", wait_for_jobs=False)["pods"] == []
     assert sorted(name for _namespace, name in cluster.pods) == ["agent", "done"]
 
 
 def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Cluster) -> None:
-    result = task("drained", wait_for_jobs=True)
+    result = task("drained")
     assert result["jobs"] == JOBS
     assert result["pods"] == JOBS
     assert is_cordoned(cluster) is False
@@ -580,6 +582,7 @@ def test_a_job_that_outlasts_the_timeout_is_not_evicted(task: Any, cluster: Clus
 
 
 def test_drained_fails_until_a_protected_pod_may_leave(task, cluster):
+    finish_jobs(cluster)
     cluster.faults.eviction = 429
     assert "msg" not in task("drained", True)
     assert "have the pods' owners allow the eviction" in task("drained")["msg"]
@@ -616,7 +619,7 @@ def test_a_drain_ends_when_the_jobs_do(
     task: Any, host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     during_the_wait(host, monkeypatch, lambda: finish_jobs(cluster))
-    result = task("drained", wait_for_jobs=True)
+    result = task("drained")
     assert result["state"] == "converged"
     assert result["pods"] == []
     assert is_cordoned(cluster) is True
@@ -627,12 +630,13 @@ def test_a_job_that_starts_despite_the_cordon_is_waited_for(
     task: Any, host: KubeHost, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     during_the_wait(host, monkeypatch, lambda: (finish_jobs(cluster), cluster.pod("late", NODE, owner="Job")))
-    result = task("drained", wait_for_jobs=True)
+    result = task("drained")
     assert result["state"] == "progressing"
     assert result["jobs"] == ["default/late"]
 
 
 def test_a_replacement_that_an_earlier_drain_accepted_is_not_listed(task: Any, cluster: Cluster) -> None:
+    finish_jobs(cluster)
     cluster.pod("tolerant", NODE, tolerant=True)
     assert task("drained")["pods"] == []
     assert ("default", "tolerant-next") in cluster.pods
@@ -650,7 +654,7 @@ def test_a_declared_server_may_answer_429_until_it_has_migrated(host, cluster, m
     pod = cluster.pods["default", "virt-launcher-web"]
     pod["spec"]["restartPolicy"] = "Never"
     cluster.faults.eviction = 429
-    settings = {"state": "drained", "timeout": 5, "wait_for_jobs": True, "servers": ["*/virt-launcher-*"]}
+    settings = {"state": "drained", "timeout": 5, "servers": ["*/virt-launcher-*"]}
 
     [wait] = promises.converge_unit(UNIT, host, settings).pending
     assert "virt-launcher-web did not leave" in wait.message

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from ..model.blocker import Effect, Reason
 from ..model.work import Work, WorkKind
-from .checks import boot, change, declared_jobs, history, reboot, reset, schedulers, section
+from .checks import boot, change, history, reboot, reset, running_work, schedulers, section
 from .situation import Moment, Situation
 
 
@@ -125,7 +125,7 @@ RULES = (
     Rule("UpdateFailed", FAIL, reboot.update_brings_undeclared_driver, WorkKind.PATCH),
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule(
-        "JobsRunning", SKIP, declared_jobs.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED
+        "JobsRunning", SKIP, running_work.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED
     ),
     Rule("DevicesHeld", SKIP, reboot.host_has_hold_or_vm, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED),
     Rule("NextBootBroken", FAIL, boot.next_boot_would_stay_broken, WorkKind.REBOOT, Moment.BEFORE_EVICTION),
@@ -148,10 +148,10 @@ RULES = (
     Rule("NoLongerDue", SKIP, reset.is_no_longer_needed, WorkKind.RESET, Moment.START, always=True),
     Rule("HeldBack", FAIL, reset.max_disruption_forbids_reset, WorkKind.RESET, Moment.START),
     # Would a reboot end a job or a guest, or lose a mount?
-    Rule("DevicesWouldBeLost", SKIP, declared_jobs.mount_would_be_lost, DISRUPTION, Moment.BEFORE_EVICTION),
-    Rule("JobsRunning", SKIP, declared_jobs.guest_would_be_lost, ANY_WORK, Moment.BEFORE_EVICTION | Moment.AFTER_DRAIN),
-    Rule("JobsRunning", SKIP, declared_jobs.job_would_survive_drain, ANY_WORK, Moment.BEFORE_EVICTION),
-    Rule("JobsRunning", SKIP, declared_jobs.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN | Moment.REBOOT),
+    Rule("DevicesWouldBeLost", SKIP, running_work.mount_would_be_lost, DISRUPTION, Moment.BEFORE_EVICTION),
+    Rule("JobsRunning", SKIP, running_work.guest_would_be_lost, ANY_WORK, Moment.BEFORE_EVICTION | Moment.AFTER_DRAIN),
+    Rule("JobsRunning", SKIP, running_work.job_would_survive_drain, ANY_WORK, Moment.BEFORE_EVICTION),
+    Rule("JobsRunning", SKIP, running_work.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN | Moment.REBOOT),
     # Will the host come back?
     Rule("NextBootUnknown", STOP_POOL, boot.next_boot_is_unreadable, WorkKind.PATCH, Moment.PATCHED),
     Rule("NextBootBroken", FAIL, boot.next_boot_is_broken, ANY_WORK, Moment.PATCHED | Moment.REBOOT),

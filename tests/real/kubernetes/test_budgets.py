@@ -97,12 +97,12 @@ def test_a_declared_server_is_evicted_and_another_endless_pod_stays(worker):
         worker.wait_for_pod(app)
     kubectl(worker, "delete", "pdb", "--all")
 
-    result = worker.task("kube_node", state="drained", wait_for_jobs=True, servers=["*"], timeout=2)
+    result = worker.task("kube_node", state="drained", servers=["*"], timeout=2)
     assert result["possible_servers"] == [f"{worker.name}/machine-?????"]
     assert running(worker, "machine")
     assert not running(worker, "share")
 
-    result = worker.task("kube_node", state="drained", wait_for_jobs=True, servers=result["possible_servers"])
+    result = worker.task("kube_node", state="drained", servers=result["possible_servers"])
     assert result["state"] == "converged"
     assert not running(worker, "machine")
 

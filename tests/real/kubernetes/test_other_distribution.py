@@ -141,7 +141,7 @@ def test_a_pod_under_a_disruption_budget_is_never_interrupted(worker):
     boot = worker.read("/proc/sys/kernel/random/boot_id").strip()
     record = {"version": 1, "boot_id": boot, "units": {"cpu": "cpu: reboot the node"}}
     worker.write("/var/lib/bcd-hostconfig/reboot.json", json.dumps(record), 0o600)
-    _status, output = maintain(worker, "reboot", bcd_reboot_drain=True, bcd_reboot_drain_timeout=2)
+    _status, output = maintain(worker, "reboot", bcd_reboot_drain_timeout=2)
     assert refusal in output
 
     worker.write("/etc/bcd/config.toml", '[kubelet]\nkubeconfig = "/etc/elsewhere.conf"\n')
@@ -185,13 +185,13 @@ def test_a_drain_lets_a_job_and_a_bare_pod_finish(worker):
     names = [f"{worker.name}/{name}" for name in ("bare", job)]
     wait_until(lambda: worker.cluster.get("pod", "bare", f"--namespace={worker.name}")["spec"].get("nodeName"), "bare")
 
-    result = worker.task("kube_node", state="drained", wait_for_jobs=True, timeout=2)
+    result = worker.task("kube_node", state="drained", timeout=2)
     assert result["jobs"] == names
     assert result["pending"][0]["reason"] == "Busy"
     assert is_cordoned(worker) is False
     assert not any("deletionTimestamp" in pod["metadata"] for pod in worker.pods("batch"))
 
-    result = worker.task("kube_node", state="drained")
+    result = worker.task("kube_node", state="drained", wait_for_jobs=False)
     assert result["state"] == "converged"
     assert result["jobs"] == []
     assert result["pods"] == []

@@ -1,15 +1,18 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A Node's role, and its administrator's cordon. The tests share one Node, and run in their order."""
+"""A Node's role, its Job, and its administrator's cordon. The tests share one Node, and run in their order."""
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
-from tests.real.container import wait_until
+from tests.real.container import run_playbook, run_with_reboots, wait_until
 from tests.real.kubernetes.members import joined_member
 from tests.real.patching import is_patched, patch, probe, publish_update
+from tests.real.systemd.host_state import STATE
 
 FACTS, PROGRAMS = "control_node.control_facts", "control_node.working_programs"
 DRAINED = "other_nodes.drained_by_others"
@@ -81,6 +84,48 @@ def test_the_only_control_node_waits_for_its_api_server_and_not_for_an_evicted_e
     assert run.rc == 0
     assert is_patched(member)
     assert not member.node()["spec"].get("unschedulable")
+
+
+def test_a_plain_reboot_fails_beside_a_job_and_finishes_after_it(member):
+    def boot_id():
+        return member.read("/proc/sys/kernel/random/boot_id").strip()
+
+    def reboot(**timeouts):
+        variables = {"bcd_converge_units": {}, **timeouts}
+        done = run_with_reboots(
+            lambda: run_playbook("bettercompute.bcd.reboot", member, variables=variables, check=False), member
+        )
+        return done.returncode, " ".join(done.stdout.split())
+
+    main = {
+        "command": ["/bin/sh", "-c", "until [ -e /srv/done ]; do sleep 1; done"],
+        "volumeMounts": [{"name": "srv", "mountPath": "/srv"}],
+    }
+    spec = member.pod_spec(main, restartPolicy="Never", volumes=[{"name": "srv", "hostPath": {"path": "/srv"}}])
+    member.deploy("Job", "train", spec, backoffLimit=0)
+    job, store = (member.wait_for_pod(app)["metadata"] for app in ("train", "store"))
+    publish_update(member)  # for its shutdown command
+    before = boot_id()
+    record = {"version": 1, "boot_id": before, "units": {"cpu": "cpu: reboot the node"}}
+    member.write(f"{STATE}/reboot.json", json.dumps(record), 0o600)
+
+    rc, output = reboot(bcd_maintenance_job_timeout=1)
+
+    assert rc == 2, output
+    assert "Skipped (1)" in output
+    assert f"still has jobs after 1 seconds ({member.name}/{job['name']})" in output
+    assert boot_id() == before
+    assert not member.node()["spec"].get("unschedulable")
+    assert [pod["metadata"]["uid"] for pod in member.live_pods("store")] == [store["uid"]]
+
+    member.write("/srv/done", "")
+    assert member.wait_for_pod("train", "Succeeded")["metadata"]["uid"] == job["uid"]
+    rc, output = reboot()
+
+    assert rc == 0, output
+    assert "Rebooted and verified (1)" in output
+    assert boot_id() != before
+    assert member.wait_for_pod("store")["metadata"]["uid"] != store["uid"]
 
 
 def test_a_static_etcd_counts_until_it_stops(member):

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Patch runs over a pool in which an administrator has drained the first node."""
+"""Requested reboots of a pool in which an administrator has drained the first node."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def boot_id(node):
     return node.read("/proc/sys/kernel/random/boot_id")
 
 
-def patch(cluster, request, **variables):
+def reboot(cluster, request, **variables):
     """Return the unwrapped output of a run that passes, and the names of the nodes that it rebooted."""
     given = {"bcd_converge_units": {}, "bcd_reboot_request": request, "bcd_maintenance_max_unavailable": 2, **variables}
     before = {node.name: boot_id(node) for node in cluster.nodes}
@@ -37,9 +37,10 @@ def patch(cluster, request, **variables):
     return " ".join(done.stdout.split()), [node.name for node in cluster.nodes if boot_id(node) != before[node.name]]
 
 
-def test_an_unattended_run_leaves_the_node_alone_and_passes(cluster):
+@pytest.mark.parametrize(("name", "variables"), [("by-hand", {}), ("timer", {"bcd_maintenance_unattended": True})])
+def test_a_run_leaves_the_node_alone_and_passes(cluster, name, variables):
     drained, idle = cluster.nodes
-    output, rebooted = patch(cluster, "2027-01", bcd_maintenance_unattended=True)
+    output, rebooted = reboot(cluster, name, **variables)
     assert rebooted == ["node2"]
     assert REASON in output
     assert drained.state() == {"IDLE", "DRAIN"}
@@ -47,9 +48,9 @@ def test_an_unattended_run_leaves_the_node_alone_and_passes(cluster):
     assert idle.state() == {"IDLE"}
 
 
-def test_an_attended_run_takes_the_node_after_the_canary_and_keeps_its_drain(cluster):
+def test_without_skip_drained_a_run_takes_the_node_after_the_canary_and_keeps_its_drain(cluster):
     drained, idle = cluster.nodes
-    output, rebooted = patch(cluster, "2027-02")
+    output, rebooted = reboot(cluster, "2027-02", bcd_reboot_skip_drained=False)
     assert rebooted == ["node1", "node2"]
     assert re.findall(r"(node\d)\W+(Rebooting|Back in service|Done, and still drained)", output) == [
         ("node2", "Rebooting"),

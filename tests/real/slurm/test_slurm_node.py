@@ -240,18 +240,39 @@ def beside_a_job(node, function, is_untouched):
 
 
 @newest_slurm
-def test_the_reboot_playbook_waits_for_a_job(cluster):
+def test_a_plain_reboot_spares_a_job_and_an_administrators_drain(cluster):
     node = cluster.nodes[0]
 
     def boot_id():
         return node.read("/proc/sys/kernel/random/boot_id").strip()
 
-    def reboot():
-        return run_playbook("bettercompute.bcd.reboot", node, variables={"bcd_converge_units": {}})
+    def reboot(**timeouts):
+        variables = {"bcd_converge_units": {}, **timeouts}
+        done = run_playbook("bettercompute.bcd.reboot", node, variables=variables, check=False)
+        return done.returncode, " ".join(done.stdout.split())
 
     before = boot_id()
     record = {"version": 1, "boot_id": before, "units": {"cpu": "cpu: reboot the node"}}
     node.write(f"{STATE}/reboot.json", json.dumps(record), 0o600)
-    cluster.run_with_reboots(lambda: beside_a_job(node, reboot, lambda: boot_id() == before))
+
+    job = node.submit()
+    rc, output = cluster.run_with_reboots(lambda: reboot(bcd_maintenance_slurm_timeout=1))
+    assert rc == 2, output
+    assert "Skipped (1)" in output
+    assert f"still has jobs after 1 seconds ({job})" in output
+    assert "DRAIN" not in node.state()
+    node.finish(job)
+    assert cluster.job_state(job) == "COMPLETED"
+
+    node.update("state=drain", "reason=do not reboot")
+    rc, output = cluster.run_with_reboots(reboot)
+    assert rc == 0, output
+    assert "do not reboot" in output
+    assert boot_id() == before
+    assert node.reason() == "do not reboot"
+
+    node.update("state=resume")
+    rc, output = cluster.run_with_reboots(lambda: beside_a_job(node, reboot, lambda: boot_id() == before))
+    assert rc == 0, output
     assert boot_id() != before
     assert node.state() == {"IDLE"}

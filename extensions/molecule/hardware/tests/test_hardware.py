@@ -83,7 +83,7 @@ def test_patch(project, host):
     """Patch and reboot."""
     boot = host.check_output("cat %s", machine.BOOT_ID)
     request = f"hardware-{int(time.time())}"  # with a new request, patch reboots even if it has nothing to install
-    project.play("bettercompute.bcd.patch", bcd_patch_request=request, bcd_patch_fail_on_skipped=True)
+    project.play("bettercompute.bcd.patch", bcd_patch_request=request)
     assert host.check_output("cat %s", machine.BOOT_ID) != boot
 
 

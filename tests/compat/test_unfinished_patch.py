@@ -19,6 +19,7 @@ pytestmark = pytest.mark.matrix
 
 V1_4, V1_5, _V1_6, V1_7 = RELEASES[5:9]
 RECIPE = {"bcd_reboot_request": "may", "bcd_reboot_update_system": True}
+KEPT_DRAIN = "/var/lib/bcd-hostconfig/kept-drain.json"
 
 
 def patch_record(host):
@@ -51,4 +52,23 @@ def test_it_is_finished(release, current, tmp_path, playbook, variables, stage, 
     assert not slurm.node(host.tree)["drain"]
     assert patch_record(host)["phase"] == "idle"
     assert patch_record(host)["patched_at"]
+    assert patch_record(host)["finished"] == (["may"] if variables else [])
+
+
+@pytest.mark.parametrize(
+    ("release", "playbook", "variables"), [(V1_7, "reboot", RECIPE), (V1_7, "patch", {})], indirect=["release"]
+)
+def test_its_kept_drain_is_finished(release, current, tmp_path, playbook, variables):
+    host = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED}).host("gpu")
+    slurm.install(host.tree, HOST, jobs={"7": None})
+    keeps = {"bcd_reboot_keep_draining": True, "bcd_reboot_slurm_timeout": 0}
+    release.play(playbook, simulated(tmp_path / "trees", {HOST: variables | keeps}))
+    assert json.loads(host.read(KEPT_DRAIN))["playbook"] == playbook
+    slurm.change(host.tree, jobs={})
+
+    assert follow_status(current, simulated(tmp_path / "trees", {HOST: {}})) == "patch"
+
+    assert NEW in host.read("/proc/driver/nvidia/version")
+    assert not slurm.node(host.tree)["drain"]
+    assert not host.read(KEPT_DRAIN)
     assert patch_record(host)["finished"] == (["may"] if variables else [])

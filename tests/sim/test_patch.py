@@ -32,8 +32,7 @@ def outdated_fleet(folder, *names):
 
 
 def patch(hosts, rc=0):
-    [words] = commands("reference/maintenance: Requests", "ansible-playbook")
-    played = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
+    played = hosts.play("patch")
     assert played.rc == rc, played.out + played.err
     return " ".join(played.out.split())
 
@@ -48,7 +47,7 @@ def test_the_example_upgrades_and_reboots_a_host_and_its_cdi_spec_follows(tmp_pa
     host = hosts.host("gpu")
     assert OLD in host.read("/etc/cdi/nvidia.json")
 
-    assert "Rebooted and verified (1)" in patch(hosts)
+    assert "Patched and verified (1)" in patch(hosts)
 
     assert reboots(host) == 1
     assert NEW in host.read("/proc/driver/nvidia/version")
@@ -65,7 +64,7 @@ def test_a_failed_upgrade_stops_the_pool_and_the_same_command_finishes_once(tmp_
 
     hosts.host("a").fault()
     patch(hosts)
-    assert "Already finished (2)" in patch(hosts)
+    assert "Up to date (2)" in patch(hosts)
     assert [reboots(hosts.host(name)) for name in "ab"] == [1, 1]
 
 

@@ -20,7 +20,7 @@ from tests.real.container import ansible_environment
 
 INVENTORY = "gpus.yml"
 PLAN, CONVERGE = map(manual.readme_command, ("plan", "converge"))
-[PATCH_DAY] = manual.commands("reference/maintenance: Requests", "ansible-playbook")
+PATCH_DAY = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.patch"]
 REBOOT = ["ansible-playbook", "-i", INVENTORY, "bettercompute.bcd.reboot"]
 
 

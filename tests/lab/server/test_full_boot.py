@@ -91,7 +91,7 @@ def test_the_printed_advice_finishes_the_job(server, admin, failed_patch):
     assert admin.run(CONVERGE).rc == 0
     run = admin.run(failed_patch.next_command)
     assert run.rc == 0
-    assert "Rebooted and verified (1): gpu-01" in run.text
+    assert "Patched and verified (1): gpu-01" in run.text
     assert "GPU verification failed" not in run.text
     assert_runs_the_driver(server, kernels()[1])
     assert_cdi_spec_is_usable(server)

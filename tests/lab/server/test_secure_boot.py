@@ -57,7 +57,7 @@ def test_patch_day_boots_the_newer_kernel_with_the_module(server, admin):
     server.offer_newer_kernel()
     run = admin.run(PATCH_DAY)
     assert run.rc == 0
-    assert "Rebooted and verified (1): gpu-01" in run.text
+    assert "Patched and verified (1): gpu-01" in run.text
     assert "GPU verification failed" not in run.text
     assert server.read("/sys/module/module/parameters/sig_enforce") == "Y\n"
     assert_runs_the_driver(server, kernels()[1])

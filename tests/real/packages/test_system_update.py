@@ -12,7 +12,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.backends import backend_for
-from tests.manual import FILES, commands
 from tests.real.packages.hosts import administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.repositories import NEW, NEWER
@@ -52,7 +51,7 @@ def drivers(manager):
 
 
 @on("ubuntu", "el10")
-def test_the_manuals_patch_day_leaves_a_held_driver(tmp_path, host, manager):
+def test_a_patch_leaves_a_held_driver(tmp_path, host, manager):
     publish(manager, "editor", "1-1")
     install(host, "editor")
     publish(manager, "editor", "2-1")
@@ -60,7 +59,6 @@ def test_the_manuals_patch_day_leaves_a_held_driver(tmp_path, host, manager):
     machine = profile._replace(gpus=("L40S",), kernel=manager.distribution.kernel)
     hosts = build(tmp_path / "fleet", {"gpu": None}, {"gpu": machine})
     units = {"bcd_converge_units": {"nvidia-driver": {"version": NEW, "open": True}}}
-    [words] = commands("reference/maintenance: Requests", "ansible-playbook")
 
     with forwarding(tmp_path / "fleet/trees/gpu-01", manager) as simulated:
         simulated.write(f"/usr/lib/modules/{machine.kernel}/build/Makefile", "")
@@ -68,10 +66,10 @@ def test_the_manuals_patch_day_leaves_a_held_driver(tmp_path, host, manager):
         assert converged.rc == 0, converged.out
         locked = manager.locked()
         first_boot = simulated.read(BOOT_ID)
-        patched = hosts.play("reboot", *words[words.index("bettercompute.bcd.reboot") + 1 :])
+        patched = hosts.play("patch")
 
     assert patched.rc == 0, patched.out
-    assert "Rebooted and verified (1)" in patched.out
+    assert "Patched and verified (1)" in patched.out
     assert simulated.read(BOOT_ID) != first_boot
     assert ("editor", "2-1") in manager.installed()
     assert drivers(manager) == {NEW}  # the repository also has NEWER
@@ -132,27 +130,6 @@ def test_another_removal_is_reported(host, manager):
     administer(host, "apt-mark auto plugin")
     publish(manager, "editor", "2-1", displaces="plugin")
     assert update_system(host, only_checks=False)["update"] == "Updated or installed 1 package, and removed plugin"
-
-
-@on("ubuntu")
-def test_the_manuals_task_removes_what_the_update_left_unused(host, manager, tmp_path):
-    publish_debs(manager, Deb("editor", "1", "spelling"), Deb("spelling", "1"))
-    install(host, "editor")
-    publish_debs(manager, Deb("editor", "2"))
-    update_system(host, only_checks=False)
-    assert ("spelling", "1") in manager.installed()
-
-    hosts = build(tmp_path, {"node": None}, {"node": PROFILES["ubuntu-efi"]})
-    (tmp_path / "tasks").mkdir()
-    (tmp_path / "tasks/patch.yml").write_text(FILES["tasks/patch.yml"], encoding="utf-8")
-    with forwarding(tmp_path / "trees/node-01", manager):
-        played = hosts.play(
-            "reboot", "-e", "bcd_reboot_request=2026-12", "-e", "bcd_reboot_patch_tasks=tasks/patch.yml"
-        )
-
-    assert played.rc == 0, played.out + played.err
-    assert "Rebooted and verified (1)" in played.out
-    assert manager.installed() == [("editor", "2")]
 
 
 def publish_library(manager, name, version, architectures):

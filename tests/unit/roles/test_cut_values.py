@@ -49,7 +49,7 @@ def start(tmp_path, monkeypatch):
     ("playbook", "typed", "meant"),
     [
         ("patch", EXCLUDE, "slurm*,containerd"),
-        ("reboot", f"note=a b {EXCLUDE}\n other=1", "slurm*,containerd"),
+        ("patch", f"note=a b {EXCLUDE}\n other=1", "slurm*,containerd"),
         ("patch", "bcd_patch_exclude=  slurm*", "slurm*"),
         ("patch", "bcd_patch_since=2026-12-15 14:30", "2026-12-15 14:30"),
         ("reboot", "bcd_reboot_request=kernel fix", "kernel-fix"),

@@ -135,7 +135,7 @@ def test_the_printed_line_lets_endless_pods_leave(host, site, keeps_drain):
 @pytest.mark.parametrize(("labels", "jobs"), [(JOB_LABEL, ""), ({}, "default/queue-*")])
 def test_a_rollout_evicts_no_declared_job_until_the_override(host, site, labels, jobs):
     add_pod(host, "queue-0", "StatefulSet", "Always", labels=labels)
-    run_job = driver_change(site, jobs=jobs, servers="*/*", job_timeout=0)
+    run_job = driver_change(site, jobs=jobs, servers="*/*", job_timeout=0, wait_for_jobs=False)
 
     assert "variable bcd_rollout_ignore_declared_jobs=true" in line(run_job(), "Skipped")
     assert ("default", "queue-0") in host.cluster.pods

@@ -108,15 +108,16 @@ def test_a_declaration_keeps_the_safeguards(host, site, kind):
 
 
 @each_playbook
-def test_the_printed_lines_let_the_host_finish(host, site, job):
+@pytest.mark.parametrize("given", [{}, {"bcd_maintenance_restart_workloads": False}], ids=["default", "no restarts"])
+def test_the_printed_lines_let_the_host_finish(host, site, job, given):
     start_on_gpu(host, "main.py", "--token", "hunter2", restart="always")
     run_job = job(site)
-    reason = skip_reason(host, run_job)
+    reason = skip_reason(host, run_job, **given)
     assert "pause_containers" not in reason
     assert "hunter2" not in reason
 
-    lines = re.search(r"For a server, set (.*) and (.*) in this host", reason).groups()
-    assert_done(run_job(**yaml.safe_load("\n".join(lines))))
+    lines = re.search(r"For a server, set (.*) in this host", reason)[1].split(" and ")
+    assert_done(run_job(**{**given, **yaml.safe_load("\n".join(lines))}))
     assert "python3" in host.pids
 
 
@@ -144,10 +145,10 @@ def test_a_service_and_its_container_share_a_declaration(host, site, name):
     assert "is declared a job" in skip_reason(host, job, servers="*", jobs=name)
 
 
-def test_a_label_needs_the_switch(host, site):
+def test_a_label_does_not_overrule_restart_workloads(host, site):
     start_on_gpu(host, "main.py", labels={LABEL: "server"}, restart="always")
     job = driver_change(site, pause_containers="notebook,llm-serve-1,transcoder")
-    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(host, job)
+    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(host, job, restart_workloads=False)
     assert_done(job())
 
 
@@ -216,7 +217,7 @@ def pair(host, monkeypatch, tmp_path):
 
 def test_the_next_command_spares_a_namesake_that_trains(pair):
     JOBS["kernel"](pair.hosts["b"])
-    job = driver_change(pair, argv=ROLLOUT)
+    job = driver_change(pair, argv=ROLLOUT, bcd_maintenance_restart_workloads=False)
     settings = dict(re.findall(r"-e (\w+)=(\S+)", job().end["lines"][-1]))
     assert job(**settings).stats["changed"] == ["a"]
     assert "python3" in pair.hosts["b"].pids
@@ -226,7 +227,7 @@ def test_a_remedy_is_limited_to_its_hosts(pair):
     JOBS["kernel"](pair.hosts["b"])
     for name in ("llm-serve-1", "transcoder"):
         pair.hosts["b"].play(("docker", "stop", name))
-    assert driver_change(pair, argv=ROLLOUT)().end["lines"][-2:] == [
+    assert driver_change(pair, argv=ROLLOUT)(bcd_maintenance_restart_workloads=False).end["lines"][-2:] == [
         f"Next: resolve the reasons above, then run {shlex.join(ROLLOUT)}",
         f"Then: for a, run {shlex.join(ROLLOUT)} -e bcd_rollout_restart_workloads=true --limit a",
     ]

@@ -117,7 +117,7 @@ def test_a_failed_gpu_client_is_not_awaited(host, site):
     host.add_daemon(
         "render.service", lambda runs: host.open_gpus("render", runs, cgroup="/system.slice/render.service")
     )
-    reboot = partial(site.run, "reboot", request="2027-02")
+    reboot = partial(site.run, "reboot", request="2027-02", restart_workloads=False)
     run, seconds = timed(host, reboot, "reboot", lambda: host.services.crash("render.service"))
     assert seconds < AT_ONCE
     assert "render.service ran on the GPUs before" in run.stats["failed"][NAME]
@@ -142,7 +142,7 @@ def test_a_container_has_failed_for_good_once_docker_could_not_start_it(host, si
         Answer(0, f"{system}\n") if "is-system-running" in argv else systemctl(host, argv)
     )
     database = host.run_container("database", "postgres", "", "", restart="always")
-    named = {"pause_containers": "notebook,llm-serve-1,transcoder", "stable_time": 5}
+    named = {"pause_containers": "notebook,llm-serve-1,transcoder", "restart_workloads": False, "stable_time": 5}
     reboot = partial(site.run, "reboot", request="2027-02", servers=["database"], **named)
     run, seconds = timed(host, reboot, "reboot", damage)
     assert (seconds < 300) == is_final

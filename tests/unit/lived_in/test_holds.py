@@ -85,7 +85,7 @@ def test_the_next_command_of_one_skipped_run_finishes_the_job(host, site, job, k
     start = prepare(site, job, UNITS[kind])
     before, untouched, boots = host.site_state(), snapshot(host), host.boots
     settings = next_settings(start())
-    assert "container serve" in start(keep_holds=True).stats["left_out"][NAME]
+    assert "container serve" in start(keep_holds=True, restart_workloads=False).stats["left_out"][NAME]
     assert snapshot(host) == untouched
     tested = []
 

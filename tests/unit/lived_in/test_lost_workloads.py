@@ -87,7 +87,7 @@ def test_a_broken_database_fails_the_host_until_that_is_accepted(host, site, pol
 def test_without_the_switch_a_broken_database_is_named(host, site, fault):
     fields, text = FAULTS[fault]
     database = host.run_container("database", "postgres", "", "", restart="always", **CHECKED)
-    run = patch(site, **NAMED)(hook=changing(database, **fields))
+    run = patch(site, restart_workloads=False, **NAMED)(hook=changing(database, **fields))
     assert_done(run)
     assert line(run, "Did not come back").endswith(f"{text}.")
 

@@ -103,7 +103,7 @@ def test_the_printed_command_recovers_a_half_changed_host(host, site, way):
 
 @mainly_on("kubernetes", "slurm", "workstation")
 @pytest.mark.parametrize("job", JOBS)
-def test_a_model_server_is_paused_on_request(host, site, job):
+def test_a_model_server_is_paused(host, site, job):
     host.add_model_server()
     before = host.site_state()
     assert_done(attempt(host, job(site)))

@@ -70,11 +70,11 @@ def test_the_manuals_preview(site):
 
 
 def test_the_skipped_run_names_the_switch(site):
-    assert driver_change(site)().advice[0] == {"bcd_rollout_restart_workloads": "true"}
+    assert driver_change(site)(restart_workloads=False).advice[0] == {"bcd_rollout_restart_workloads": "true"}
 
 
 def test_without_the_switch_a_database_is_named_before_and_after(host, site, database):
-    job = patch(site, pause_containers="notebook,llm-serve-1,transcoder")
+    job = patch(site, restart_workloads=False, pause_containers="notebook,llm-serve-1,transcoder")
     assert "container database" in line(job(check=True), "Will not come back after a reboot")
     run = job()
     assert database.program not in host.pids

@@ -138,12 +138,6 @@ def test_gres_conf_waits_for_slurmctld(tmp_path):
 
 
 @on("docker")
-def test_a_model_server_skips_its_host(site):
-    run = site.run("rollout", section=readme_units("595"))
-    assert "bcd_rollout_restart_workloads=true" in excerpt(run.last_screen, "^Skipped", "^Next")
-
-
-@on("docker")
 def test_a_hold_is_bound_and_blocks_a_layout(host, admin, site):
     for container in host.containers:
         assert host.play(("docker", "stop", container.name)).rc == 0

@@ -32,7 +32,7 @@ def skip_reason(run):
 @on("workstation")
 def test_converge_leaves_the_driver_of_a_skipped_host_to_the_next_rollout(host, site, admin):
     host.add_model_server()
-    run = site.run("rollout", section=new_driver(host))
+    run = site.run("rollout", section=new_driver(host), restart_workloads=False)
     assert "ollama.service" in skip_reason(run)
     assert run.has_failed
     assert read_mark(host).run == ""  # so the next rollout is a new one
@@ -45,7 +45,7 @@ def test_converge_leaves_the_driver_of_a_skipped_host_to_the_next_rollout(host, 
 @on("workstation")
 def test_a_skip_passes_on_request_unless_the_host_is_broken(host, site):
     host.add_model_server()
-    rollout = partial(site.run, "rollout", section=new_driver(host), fail_on_skipped=False)
+    rollout = partial(site.run, "rollout", section=new_driver(host), restart_workloads=False, fail_on_skipped=False)
     assert not rollout().has_failed
     host.upgrade_driver()
     assert "new GPU programs fail" in rollout().end["errors"][NAME]
@@ -75,7 +75,7 @@ def test_a_layout_names_the_service_of_an_unknown_monitor(host, site, changes_dr
     add_agent(host)
     section = {**new_driver(host), **SECOND_GPU} if changes_driver else SECOND_GPU
     rollout = partial(site.run, "rollout", section=section, pause_containers=CONTAINERS)
-    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(rollout())
+    assert "variable bcd_rollout_restart_workloads=true" in skip_reason(rollout(restart_workloads=False))
     assert AGENT in rollout(check=True).printed
     assert rollout(pause_services=AGENT).stats["changed"] == [NAME]
     assert host.faults() == []

@@ -113,7 +113,7 @@ def test_a_rollout_names_the_reset_of_a_host_that_a_health_check_drained(host, s
 @on("docker")
 def test_the_next_command_has_the_advised_settings(site):
     sick_host.xid(site.host, 0, 95)
-    assert_done(follow(site, site.run("reset").summary))
+    assert_done(follow(site, site.run("reset", bcd_maintenance_restart_workloads=False).summary))
 
 
 @on("slurm")

@@ -47,7 +47,7 @@ def test_a_rollout_names_the_version_that_waits_for_containers(host, site, admin
 @on("docker")
 def test_a_new_version_pauses_only_the_containers_with_a_gpu(host, site, admin, capsys):
     apply(admin, toolkit(version=OLD))
-    assert "Docker must restart" not in site.run("rollout", section=toolkit(version=NEW)).summary
+    assert "Docker must restart" not in site.run("rollout", section=toolkit(version=NEW), check=True).printed
     capsys.readouterr()
 
     assert_done(site.run("rollout", section=toolkit(version=NEW)))

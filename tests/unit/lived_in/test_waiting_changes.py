@@ -340,8 +340,8 @@ def test_the_advised_rollout_removes_only_the_unit_that_waits(host, admin, site)
 def test_converge_only_warns_of_an_unverified_host(host, admin, site, playbook):
     units = {"gpu-settings": {"ecc": playbook == "reset"}}
     admin.converge(units)
+    host.play(("systemctl", "disable", "--now", "netdata.service"))  # a paused client has a phase of its own
     if playbook == "reset":
-        host.play(("systemctl", "stop", "netdata.service"))  # a paused client has a phase of its own
         site.run("reset", gpus=["0"], hook=after("gpu_reset", kill))
     else:
         site.run("reboot", hook=after("reboot", kill))

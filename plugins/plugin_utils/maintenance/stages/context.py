@@ -30,6 +30,7 @@ class PauseState:
     """How far the pause of the GPU clients has come. Only pause.py changes it."""
 
     has_clients: bool = False  # a probe has shown one to pause or to restart
+    has_workloads: bool = False  # one of them is more than a known monitor
     has_mig_manager: bool = False
     is_active: bool = False
     must_restore: bool = False  # the host may have the record of a pause

@@ -67,6 +67,9 @@ def note_clients(context: Context, facts: Facts) -> None:
     state.endangered = jobs_ended_by_pause(facts, users.clients)
     state.has_clients |= any(client.pauses or client.restarts for client in users.clients)
     state.has_clients |= context.work.pause.covers_workloads and bool(users.containers)
+    plan = context.work.pause
+    state.has_workloads |= any(client.pauses and client.is_workload for client in users.clients)
+    state.has_workloads |= state.has_clients and bool(plan.services or plan.containers)
     names = (*users.paused, *(client.setting for client in users.clients))
     state.has_mig_manager |= any(MIG_MANAGER_LABEL in name for name in names)
 

@@ -60,8 +60,7 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
         _allow_new_holds(context)
     context.host.run_tasks("verification", checks.verify_tasks)
     facts = _await_devices(context, tolerated, units)
-    has_paused = context.pause.has_clients or bool(start.users.paused)
-    has_paused_workloads = has_paused and context.work.pause.has_workloads
+    has_paused_workloads = context.pause.has_workloads or bool(start.users.paused)
     lost = context.losses.count(facts, context.options, has_paused_workloads=has_paused_workloads)
     _require_no_loss(context, lost, facts)
     return facts

@@ -154,6 +154,9 @@ WALKS = {
     ),
     "converge drops a task's key after an uninstall": "slurm: task present; uninstall",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
+    "the advice drops a patch's tasks, and then repeats itself": (
+        "rocky pair updates-driver: patch xid79@reboot; rollout"
+    ),
 }
 
 

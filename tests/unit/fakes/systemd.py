@@ -51,6 +51,7 @@ class Systemd:
         self.state = {}
         self.loaded = {}
         self.jobs = []
+        self.restarting = {}  # the Result of each activating unit that waits for its restart
         self.active_since = {}  # by unit or mount point, in microseconds since the boot
         host.programs["systemctl"] = self.systemctl
 
@@ -321,9 +322,11 @@ class Systemd:
 
     def _property(self, unit, key):
         state = self.state_of(unit)
+        waiting = "auto-restart" if unit in self.restarting else "dead"
         properties = {
             "ActiveState": lambda: state,
-            "SubState": lambda: {"active": "running", "failed": "failed"}.get(state, "dead"),
+            "SubState": lambda: {"active": "running", "failed": "failed"}.get(state, waiting),
+            "Result": lambda: self.restarting.get(unit, "exit-code" if state == "failed" else "success"),
             "LoadState": lambda: {None: "not-found", MASKED: "masked"}.get(self.loaded[unit], "loaded"),
             "UnitFileState": lambda: self.enablement(unit).replace("not-found", ""),
             "NeedDaemonReload": lambda: "yes" if self.stale(unit) else "no",

@@ -73,3 +73,31 @@ def test_a_slow_start_is_awaited(host, site, end):
 def test_a_service_that_did_not_work_before_may_fail(host, site, state):
     host.services.state[DATABASE] = state
     assert "Patched and verified (1)" in site.run("patch", hook=failing(host, DATABASE)).summary
+
+
+@pytest.mark.parametrize(("result", "fails"), [("exit-code", True), ("success", False)], ids=["crash", "periodic"])
+def test_a_service_that_systemd_restarts_for_ever_fails_the_host_unless_it_ends_well(host, site, result, fails):
+    def loop():
+        host.services.state[DATABASE] = "activating"
+        host.services.restarting[DATABASE] = result
+
+    run = site.run("patch", hook=after("reboot", loop))
+
+    assert run.has_failed is fails
+    assert (f"The service {DATABASE} does not stay up. Check journalctl" in run.summary) is fails
+
+
+def test_a_service_that_crashes_only_until_the_boot_is_over_passes(host, site):
+    def recover():
+        if host.now > ends_at[0]:
+            host.services.state[DATABASE] = "active"
+            host.services.restarting.clear()
+
+    def loop():
+        ends_at.append(host.now + 60)
+        host.services.state[DATABASE] = "activating"
+        host.services.restarting[DATABASE] = "exit-code"
+        host.settle = recover
+
+    ends_at = []
+    assert "Patched and verified (1)" in site.run("patch", hook=after("reboot", loop)).summary

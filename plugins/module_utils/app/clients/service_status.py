@@ -56,6 +56,12 @@ def having_crashed(host: Host, names: Sequence[str]) -> list[str]:
     return [name for name, it in status.items() if it.has_crashed or (it.is_running and not it.is_stable)]
 
 
+def rests_between_runs(host: Host, name: str) -> bool:
+    """Return whether the service has ended without an error, and waits for its restart. Raises StepFailed."""
+    values = _read_properties(host, [name], "SubState,Result")[name]
+    return "auto-restart" in values.get("SubState", "") and values.get("Result") == "success"
+
+
 def _read_all_status(host: Host, names: Sequence[str]) -> dict[str, WorkloadStatus]:
     return {name: _to_status(host, name, values) for name, values in _read_properties(host, names, VITALS).items()}
 

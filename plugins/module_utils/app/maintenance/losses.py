@@ -20,8 +20,8 @@ from ..clients.declarations import Declarations
 from ..clients.failures import find_failed
 from ..clients.model import read_processes
 from ..clients.readiness import read_status
-from ..clients.service_status import find_enabled, find_stable, having_crashed, is_any_starting
-from ..clients.stability import POLL_SECONDS, ReadinessTimeouts, await_stable
+from ..clients.service_status import find_enabled, find_stable, having_crashed, is_any_starting, rests_between_runs
+from ..clients.stability import CRASHES, POLL_SECONDS, ReadinessTimeouts, await_stable
 from ..clients.work import find_guests
 
 
@@ -75,8 +75,8 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
         errors = _describe_failed_servers(moment, failed, required, problems, timeouts)
         return Lost(losses=dict.fromkeys(errors, ""), servers=errors)
     losses.update(_describe_lost(moment, entries, problems, has_rebooted))
-    crashed = [Entry(SERVICE, name) for name in having_crashed(moment, enabled)]
-    errors = _describe_failed_servers(moment, [*declared, *find_failed(moment, crashed)], required, problems, timeouts)
+    broken = _find_broken(moment, enabled, problems)
+    errors = _describe_failed_servers(moment, [*declared, *broken], required, problems, timeouts)
     for title in errors:
         losses.setdefault(title, "")
     return Lost(losses, errors)
@@ -87,6 +87,13 @@ def _other_enabled_services(host: Host, baseline: Baseline) -> list[str]:
     checked = {*baseline.get("servers", ()), *baseline["abilities"].get("clients", ())}
     enabled = find_enabled(host, baseline["workloads"]["services"])
     return [name for name in enabled if Entry(SERVICE, name).title not in checked]
+
+
+def _find_broken(host: Host, names: Sequence[str], problems: Mapping[Entry, str]) -> list[Entry]:
+    """Return the services that have failed for good, and those that systemd has restarted throughout their watch."""
+    crashed = [Entry(SERVICE, name) for name in having_crashed(host, names)]
+    looping = [entry for entry in crashed if problems.get(entry) == CRASHES and read_status(host, entry).is_running]
+    return [*find_failed(host, crashed), *(entry for entry in looping if not rests_between_runs(host, entry.name))]
 
 
 def _await_services(host: Host, names: Sequence[str], timeouts: ReadinessTimeouts, essential: Sequence[Entry]) -> None:

@@ -2,11 +2,12 @@
 breaking_changes:
   - >-
     Maintenance playbooks - a host fails with ``The service NAME has failed`` if an enabled service worked before its
-    reboot and has failed since. It used to pass, so a patch that broke a database reached every host. To accept that,
-    set ``bcd_maintenance_ignore_lost: [servers]``.
+    reboot and has failed since, or with ``does not stay up`` if it crashes in a loop. It used to pass, so a patch that
+    broke a database reached every host. To accept that, set ``bcd_maintenance_ignore_lost: [servers]``.
   - >-
-    Maintenance playbooks - a host is skipped with ``A reboot would lose mount PATH`` if a container binds a disk or
-    share that was mounted by hand. The container used to start on the empty mount point. Add the mount to fstab.
+    Maintenance playbooks - a host is skipped with ``A reboot would lose mount PATH`` if a container or an enabled
+    service uses a disk or share that was mounted by hand. It used to start on the empty mount point. Add the mount to
+    fstab.
 bugfixes:
   - >-
     Maintenance playbooks - after a reboot, containers were started before a share that a service, cron or a boot

@@ -126,6 +126,32 @@ def test_a_share_that_was_mounted_by_hand_keeps_its_host_up_until_fstab_has_it(h
     assert "postgres" in host.pids
 
 
+@pytest.mark.slow
+@on("docker")
+@pytest.mark.parametrize(
+    ("service", "link", "path", "is_skipped"),
+    [
+        ("postgresql.service", "fd/5", "/mnt/pg/base/1", True),
+        ("postgresql.service", "cwd", "/mnt/pg", True),
+        ("postgresql.service", "cwd", "/", False),
+        ("ssh.service", "cwd", "/mnt/pg", False),
+        ("plocate-updatedb.service", "cwd", "/mnt/pg", False),
+    ],
+)
+def test_a_mount_by_hand_counts_if_an_enabled_service_uses_it(host, site, service, link, path, is_skipped):
+    host.put("/run/reboot-required", "")
+    host.mount("/mnt", "nfs4")
+    host.services.add(service, active="updatedb" not in service)
+    pid = add(host, f"/system.slice/{service}", "daemon")
+    host.links[f"/proc/{pid}/{link}"] = path
+    boots = host.boots
+
+    run = site.run("patch")
+
+    assert (f"mount /mnt, which fstab does not mount, for service {service}." in run.summary) is is_skipped
+    assert host.boots == boots + (not is_skipped)
+
+
 def serve_share(host):
     host.services.add("rclone.service", active=True)
     add(host, "/system.slice/rclone.service", "rclone mount nas: /mnt/")

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The mounts that containers need: those that a reboot would lose, and those that it has lost."""
+"""The mounts that containers and services need: those that a reboot would lose, and those that it has lost."""
 
 from __future__ import annotations
 
@@ -12,44 +12,74 @@ from ...engine.host import Host
 from ...errors import BcdError
 from ...system.docker import PACKAGE, Container, read_bound_paths, read_data_root
 from ...system.maintenance.abilities import lost_mounts, to_abilities
-from ...system.maintenance.paused import MOUNT, SERVICE, Entry, Work
+from ...system.maintenance.paused import CONTAINER, MOUNT, SERVICE, Entry, Work
 from ...system.maintenance.unverified import saved_baseline
 from ...system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
+from ...system.systemd.model import SYSTEMD_RUN_DIR
+from ...tenants.origins import LAUNCHERS
 from . import containers
+from .model import read_processes
 from .mounters import is_mounted_by_boot
+from .service_status import find_enabled
 
 
 def find_manual_mounts(host: Host) -> dict[str, list[str]]:
-    """Return the running containers that bind each mount point which fstab and the units lack. Raises BcdError."""
-    running = [it for it in containers.running_containers(host) if (it.binds or it.volumes) and not it.scheduler]
-    if not running:
+    """Return the containers and services that use each mount point which fstab and the units lack. Raises BcdError."""
+    points = sorted(read_manual_mounts(host))
+    if not points:
         return {}
     of_docker = resolve_links(host, [read_data_root(host, PACKAGE)])
-    points = [point for point in read_manual_mounts(host) if not any(is_within(point, root) for root in of_docker)]
-    paths = {it.name: _paths_of(host, it) for it in running}
-    users = {point: sorted(name for name in paths if _overlap(paths[name], [point])) for point in sorted(points)}
+    points = [point for point in points if not any(is_within(point, root) for root in of_docker)]
+    running = [it for it in containers.running_containers(host) if (it.binds or it.volumes) and not it.scheduler]
+    paths = {it.name: _paths_of(host, it) for it in running} | _paths_of_services(host, points)
+    users = {point: sorted(name for name in paths if _overlap(paths[name], [point])) for point in points}
     return {point: names for point, names in users.items() if names}
 
 
+def _paths_of_services(host: Host, points: Collection[str]) -> dict[str, set[str]]:
+    """Return the open files and working folders on these mounts, for each service that a boot starts."""
+    paths: dict[str, set[str]] = {}
+    for process in read_processes(host) if points and host.exists(SYSTEMD_RUN_DIR) else ():
+        if process.container or process.pod or not process.service or LAUNCHERS.match(process.service):
+            continue
+        opened = (*host.links_in(f"/proc/{process.pid}/fd"), host.link(f"/proc/{process.pid}/cwd") or "")
+        if used := {path for path in opened if any(is_within(path, point) for point in points)}:
+            paths.setdefault(process.service, set()).update(used)
+    return {name: paths[name] for name in find_enabled(host, sorted(paths))}
+
+
 def mounts_lost_by_reboot(host: Host) -> list[Work]:
-    """Return those that no boot mounts, also if their containers have stopped since the baseline. Raises BcdError."""
+    """Return those that no boot mounts, also if their users have stopped since the baseline. Raises BcdError."""
     earlier = saved_baseline(host).get("manual_mounts", {})
     found = find_manual_mounts(host) | {point: names for point, names in earlier.items() if is_mounted(host, point)}
     lost = []
     for point, names in found.items():
         if is_mounted_by_boot(host, point):
             continue
-        why = f"which fstab does not mount, for container{'s' if names[1:] else ''} {', '.join(names)}"
+        why = f"which fstab does not mount, for {_describe_users(names)}"
         lost.append(Work(f"{MOUNT} {point}", pids=[], outlasts_pause=True, why=why))
     return lost
 
 
+def _describe_users(names: Sequence[str]) -> str:
+    services = [name for name in names if name.endswith(".service")]
+    groups = {CONTAINER: [name for name in names if name not in services], SERVICE: services}
+    return " and ".join(f"{kind}{'s' if it[1:] else ''} {', '.join(it)}" for kind, it in groups.items() if it)
+
+
 def read_needed_mounts(host: Host) -> dict[str, bool]:
-    """Return whether each mount point of the boot and of the containers is mounted. Raises StepFailed."""
+    """Return whether each mount point of the boot and of the workloads is mounted. Raises StepFailed."""
     points = set(saved_baseline(host).get("manual_mounts", ()))
     with suppress(BcdError):  # a runtime may be down, which says nothing about the other mounts
         points.update(find_manual_mounts(host))
     return {point: is_mounted(host, point) for point in sorted(points)} | read_boot_mounts(host)
+
+
+def find_lost_mounts(host: Host) -> list[str]:
+    """Return the mount points of the baseline that are not mounted."""
+    with suppress(BcdError):  # the verification reports what is unreadable
+        return lost_mounts(to_abilities(saved_baseline(host)["abilities"]), read_needed_mounts(host))
+    return []
 
 
 def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
@@ -57,9 +87,7 @@ def find_blocked(host: Host, entries: Sequence[Entry]) -> dict[Entry, str]:
 
     The paths of a service are unknown. So are those of a missing container, whose own files may be on that mount.
     """
-    lost: list[str] = []
-    with suppress(BcdError):  # the verification reports what is unreadable
-        lost = lost_mounts(to_abilities(saved_baseline(host)["abilities"]), read_needed_mounts(host))
+    lost = find_lost_mounts(host)
     if not lost:
         return {}
     points = resolve_links(host, lost)

@@ -74,7 +74,7 @@ class _WithUnits(TypedDict, total=False):
     units: dict[str, UnitBaseline]  # those that could be planned before the work
     workloads: Workloads
     servers: dict[str, Server]  # by kind and name: "service nginx.service"
-    manual_mounts: dict[str, list[str]]  # with the containers that bind each
+    manual_mounts: dict[str, list[str]]  # with the containers and services that use each
     met: list[str]  # the expectations that held: gpu_verify's options `expected_*`, and the checks in its `require`
 
 

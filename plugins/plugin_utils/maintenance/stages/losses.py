@@ -80,7 +80,7 @@ class Losses:
     def describe(self) -> str:
         """Return the host's text for the summary, or ""."""
         has_mount = any(name.startswith(f"{MOUNT} /") for name in self.ended)
-        advice = "Mount it again, then restart its containers." if has_mount else ""
+        advice = "Mount it again, then restart what uses it." if has_mount else ""
         return sentences(describe_by_clause({**self._missing, **self.ended}), advice, self._remark)
 
 

@@ -30,6 +30,7 @@ AGENT_TIMER = "bcd-agent.timer"
 AGENT_SERVICE = "bcd-agent.service"
 FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
+RESUME_SERVICE = "bcd-resume.service"
 
 VERSION = "1.7.0"  # as in galaxy.yml
 PROTOCOL = 2  # the major release whose defaults this code has; the helper and its clients must agree on it

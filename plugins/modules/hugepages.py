@@ -72,7 +72,8 @@ notes:
   - It also waits while C(vm.nr_hugepages) in a sysctl file would resize a pool at boot.
   - Pools that would leave less than 256 MiB of available memory grow once that memory is free, or at the next boot.
   - A running kubelet needs a restart to see a new pool size, and libvirt to see a new mount. The task that makes the
-    change warns of that. With the Static memory manager, the kubelet starts only once its state file is removed.
+    change warns of that. The Static memory manager keeps the kubelet from starting with other pools than it has
+    recorded, so the task has the next boot delete its state file.
   - Pages in use are never taken away. A pool shrinks to the requested size as they are freed.
   - A shortfall of 2 MiB pages is retried on every run. A shortfall of larger pages is retried once per boot.
   - Linux 5.16 and later can reserve a different count on each node at boot. Older kernels spread the total evenly, and

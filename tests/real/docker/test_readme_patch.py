@@ -13,7 +13,7 @@ from contextlib import contextmanager
 import pytest
 
 from tests.manual import readme_command
-from tests.real.container import CHECKOUT, REBOOT_REQUEST, root_with
+from tests.real.container import CHECKOUT, REBOOT_REQUEST, root_with, wait_until
 from tests.real.docker.test_gpu_server import (
     DRIVER,
     IMAGE,
@@ -26,6 +26,7 @@ from tests.real.docker.test_gpu_server import (
     publish_cuda,
     snapshot,
 )
+from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.nvidia_packages import OPEN, Driver
 
 PATCH = readme_command("patch")
@@ -34,13 +35,23 @@ UPDATE = Driver("595.71.05", OPEN)
 DCGM = "4.5.3-1"
 SERVERS = {"model": ("--gpus=all", "--label=bcd.dev/workload=server", "--restart=unless-stopped"), "database": ()}
 IDLE = "trap exit TERM; while :; do sleep 1; done"
+WRAPPER = f"""[Unit]
+After=docker.service
+[Service]
+ExecStart=docker run --rm --name=wrapped --network=none --gpus=all \\
+    --label=bcd.dev/workload=server {IMAGE} sh -c '{IDLE}'
+[Install]
+WantedBy=multi-user.target
+"""
 COLLECTION = "/usr/share/ansible/collections/ansible_collections/bettercompute/bcd"
 ACCOUNTS = """
-getent passwd sshd || useradd --system sshd
 useradd --create-home --password '*' admin
 printf 'admin ALL=(ALL) NOPASSWD: ALL\\nDefaults !fqdn\\n' >/etc/sudoers.d/admin
-ssh-keygen -q -t ed25519 -N '' -f /etc/key; install -o admin -m 600 /etc/key /home/admin/key
 chmod 755 /root  # the bound Python may be below it
+"""
+SSH_KEYS = """
+getent passwd sshd || useradd --system sshd
+ssh-keygen -q -t ed25519 -N '' -f /etc/key; install -o admin -m 600 /etc/key /home/admin/key
 """
 SSHD = """
 mkdir -p /run/sshd
@@ -61,11 +72,15 @@ def outdated_server(folder, **options):
         yield project
 
 
-def assert_patched(host):
+def running(host):
+    return set(host.run("docker ps --format={{.Names}}").stdout.split())
+
+
+def assert_patched(host, *others):
     assert_serves(host, UPDATE)
     assert DCGM in host.run("dpkg-query --show datacenter-gpu-manager-4-cuda13").stdout
     assert "nvidia-kernel-open-dkms" in host.run("apt-mark showhold").stdout
-    assert set(host.run("docker ps --format={{.Names}}").stdout.split()) == set(SERVERS)
+    assert running(host) == {*SERVERS, *others}
 
 
 @pytest.mark.matrix  # test_readme.py patches a server in CI
@@ -88,15 +103,18 @@ def test_a_preview_a_patch_and_a_run_that_reboots_nothing(tmp_path):
         assert snapshot(host) == patched
 
 
-@pytest.mark.matrix
-@pytest.mark.parametrize("connection", ["local", "ssh"])
+@pytest.mark.parametrize("connection", ["local", pytest.param("ssh", marks=pytest.mark.matrix)])
 def test_the_server_patches_itself_and_leaves_the_reboot_to_its_owner(tmp_path, connection):
     binds = {COLLECTION: CHECKOUT, "/opt/venv": sys.prefix}
     if sys.base_prefix != "/usr":
         binds[sys.base_prefix] = sys.base_prefix
-    with outdated_server(tmp_path, binds=binds, root=root_with("ssh", "openssh-server")) as project:
+    is_ssh = connection == "ssh"
+    with outdated_server(tmp_path, binds=binds, root=root_with("ssh", "openssh-server") if is_ssh else None) as project:
         host = project.host
-        host.run(ACCOUNTS + SSHD)
+        host.run(ACCOUNTS + (SSH_KEYS + SSHD if is_ssh else ""))
+        host.write("/etc/systemd/system/wrapped.service", WRAPPER)
+        host.run("systemctl enable --now wrapped")
+        wait_until(lambda: "wrapped" in running(host), "the service's container")
         host.write(
             "/usr/local/bin/ansible-playbook", '#!/bin/sh\nexec /opt/venv/bin/python -m ansible playbook "$@"\n', 0o755
         )
@@ -110,12 +128,18 @@ def test_the_server_patches_itself_and_leaves_the_reboot_to_its_owner(tmp_path, 
             print(output)
             return " ".join(output.split())
 
-        assert UPDATE.version in run(PREVIEW)
         assert "Reboot it yourself" in run(PATCH)
         assert not host.exists(REBOOT_REQUEST)
+        assert running(host) == {"database"}
 
         host.reboot()
-        host.run(SSHD)
+        try:
+            wait_until(lambda: running(host) == {*SERVERS, "wrapped"}, "the servers to start without a run")
+        finally:
+            print(host.run("journalctl -b -u bcd-resume -u wrapped; systemctl list-jobs; docker ps -a").stdout)
+        if is_ssh:
+            host.run(SSHD)
         assert "Verified without another reboot (1)" in run(PATCH)
-        assert_patched(host)
-        assert "Up to date (1)" in run(PATCH)
+        assert_patched(host, "wrapped")
+        assert host.run("find /etc/systemd/system /var/lib/bcd-hostconfig -name '*resume*'").stdout == ""
+        assert unit_property(host, "bcd-resume", "ActiveState") == "inactive"

@@ -128,6 +128,21 @@ def assert_all_run(host, run, version):
             assert f"{LIBRARIES}/libnvidia-ml.so.{version} " in mounts
 
 
+def test_a_boot_ends_the_pause_of_a_killed_run(host):
+    containers = "(docker ps --format={{.Names}}; podman ps --format={{.Names}}) | sort"
+    before = host.run(containers).stdout
+    pause = {"request": "pause_clients", "arguments": {"selection": {"workloads": True}, "playbook": "reboot"}}
+    Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": [{"bettercompute.bcd._maintenance": pause}]}])
+    assert host.run(containers).stdout.split() == ["agent", "cache", "database"]
+
+    host.reboot()
+    wait_until(lambda: host.run("systemctl is-active bcd-resume", check=False).returncode, "the pause to end", 400)
+
+    assert host.run(containers).stdout == before, host.run("journalctl -b -u bcd-resume").stdout
+    assert ".service" not in host.run("cat /proc/$(podman inspect --format={{.State.ConmonPid}} cache)/cgroup").stdout
+    assert not host.exists("/var/lib/bcd-hostconfig/paused.json")
+
+
 def test_the_repair_of_a_mismatch(host):
     host.run("apt-get update; apt-get -y dist-upgrade")
     assert OLD in host.read("/proc/driver/nvidia/version")

@@ -20,8 +20,8 @@ def works(change, fault):
     output = change.output
     if fault == BAD_DRIVER and (output.playbook in ("converge", "agent", "boot") or fault in change.before.faults):
         return "Only maintenance runs CUDA, and for it a failure that was there before is a warning."
-    if output.playbook in ("converge", "boot") and "has not restored these GPU clients" in output.text:
-        return "A killed run's pause lasts. The run, or status before the boot, names the command that ends it."
+    if output.playbook == "converge" and "has not restored these GPU clients" in output.text:
+        return "A killed run's pause lasts until the next boot. The run names the command that ends it sooner."
     if output.playbook == "converge" and fault in change.before.faults and UNVERIFIED.search(output.text):
         return "The units have converged. The run warns of the interrupted work that has caused the fault."
     names_driver = re.search("Not converged: .*nvidia-driver", output.text)

@@ -116,6 +116,7 @@ class Life:
         before = self._begin()
         said = self.terminal.enter(f"{PREFIX}status --limit {name}").progress
         power_cut(self.hosts[name])
+        self.hosts[name].idle()
         self._judge(before, Output("boot", [name], progress=said))
 
     def follow(self, output):

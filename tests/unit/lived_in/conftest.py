@@ -14,6 +14,7 @@ from tests.unit.lived_in.operator_worker import OperatorWorker
 from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.slurm_node import SlurmNode
 from tests.unit.lived_in.workstation import Workstation
+from tests.unit.maintenance.support.controller import Action
 
 
 @pytest.fixture(params=["docker", "kubernetes", "operator", "slurm", "workstation"])
@@ -39,3 +40,12 @@ def admin(host, monkeypatch):
 @pytest.fixture
 def site(host, admin, tmp_path):
     return Site(host, admin, tmp_path)
+
+
+@pytest.fixture
+def local_connection(monkeypatch):
+    def connect_locally(action, run, initialize=Action.__init__):
+        initialize(action, run)
+        action._connection.transport = "local"
+
+    monkeypatch.setattr(Action, "__init__", connect_locally)

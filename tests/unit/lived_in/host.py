@@ -11,7 +11,9 @@ from __future__ import annotations
 
 import itertools
 import re
+import shlex
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.resume import Resumer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from tests.gpu import nodes, persistenced
 from tests.gpu.fake import CLIENTS, PROGRAMS, RELEASE
@@ -31,6 +33,7 @@ from .system_update import DRIVER_UPDATES, NEW_KERNEL, Kernels, kernel_packages
 NAME = "gpu-01"
 SECRET = "Zq81x7"  # a part of every dummy secret
 MONITOR, FABRIC_MANAGER = "netdata.service", "nvidia-fabricmanager.service"
+RESUME = "bcd-resume.service"
 TOOLKIT = Deb("nvidia-container-toolkit", "1.18.1-1")
 UBUNTU_SERVER = (("nvidia-driver-570-server-open", TOOLKIT.name),)
 SECRET_FILES = {
@@ -239,7 +242,29 @@ class LivedInHost(WholeHost):
         super().sleep(seconds)
         self.settle()
 
+    def play(self, argv, stdin="", environment=None):
+        if argv[-1].endswith("/resume-workloads.py") and argv[-1] in self.files:
+            self._resumer = Resumer(self)
+            return Answer(0, "")
+        return super().play(argv, stdin, environment)
+
+    def idle(self, seconds=600):
+        """Let time pass without a run. Only then does the program of bcd-resume.service get on."""
+        end = self.now + seconds
+        while RESUME in self.services.active and self.now < end:
+            if self._resumer.poll():
+                self.sleep(30)
+            else:
+                self.services.stop(RESUME)
+
+    def _remove_at_boot(self):
+        """Follow the lines of tmpfiles.d that remove a file."""
+        for name in self.names("/etc/tmpfiles.d"):
+            for path in re.findall(r"(?m)^r! (.*)", self.text(f"/etc/tmpfiles.d/{name}")):
+                self.files.pop(shlex.split(path)[0], None)
+
     def boot(self):
+        self._remove_at_boot()
         self.boots += 1
         self.put(KMSG, "")
         self.kernels.boot()

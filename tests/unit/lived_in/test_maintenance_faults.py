@@ -17,7 +17,6 @@ from tests.unit.lived_in.host import FABRIC_MANAGER, NAME, SERVICE
 from tests.unit.lived_in.maintenance import assert_done, assert_works, attempt, driver_change, patch, snapshot
 from tests.unit.lived_in.sections import HALVES, add_site_service, on
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
-from tests.unit.maintenance.support.controller import Action
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 
@@ -270,15 +269,6 @@ def test_a_layout_that_nothing_recreates_is_not_lost(host, site, admin, job):
     assert_done(job(site)())
     assert len(host.offered_devices) == 4
     assert_works(site, before)
-
-
-@pytest.fixture
-def local_connection(monkeypatch):
-    def connect_locally(action, run, initialize=Action.__init__):
-        initialize(action, run)
-        action._connection.transport = "local"
-
-    monkeypatch.setattr(Action, "__init__", connect_locally)
 
 
 @on("operator")

@@ -33,8 +33,12 @@ def _has_failed(host: Host, entry: Entry) -> bool:
         return service_status.read_status(host, entry).has_failed and not starts_on_demand(host, entry)
     if not containers.read_status(host, entry).has_failed:
         return False
-    is_booting = host.ask(SYSTEM_STATE_QUERY).out.strip() in ("initializing", "starting")
-    return not (is_booting or compose.is_up_running(host))  # either may start what Docker could not
+    return not (is_booting(host) or compose.is_up_running(host))  # either may start what Docker could not
+
+
+def is_booting(host: Host) -> bool:
+    """Return whether systemd still has jobs of the boot."""
+    return host.ask(SYSTEM_STATE_QUERY).out.strip() in ("initializing", "starting")
 
 
 def starts_on_demand(host: Host, entry: Entry) -> bool:

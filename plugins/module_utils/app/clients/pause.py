@@ -35,7 +35,7 @@ from ...system.maintenance.paused import (
 from ...system.maintenance.state import ROLLOUT
 from ...system.maintenance.unverified import read_unverified, saved_baseline
 from ...units.mig_layout.site import outdated_plugins
-from . import bystanders, compose, containers, holds, pods, servers, services, storage
+from . import bystanders, compose, containers, holds, pods, resume_service, servers, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
 from .failures import find_failed
 from .model import Selection, read_processes
@@ -75,6 +75,7 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
 def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     """Pause the clients, in addition to those of an earlier pause, and wait until they are gone. Raises BcdError."""
     earlier = pause = _read_own_pause(host)
+    resume_service.interrupt(host, earlier, "restart")
     compose.await_start(host, earlier)
     clients = find_clients(host, selection)
     found = in_address_order(host, [_entry(client) for client in clients if client.pauses or client.restarts])
@@ -94,6 +95,7 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:
         save_pause(host, pause)
+    resume_service.install(host)
     _stop_all(host, pause)
     _await_stopped(host, clients, found)
     return pause
@@ -179,9 +181,15 @@ class _Restart(NamedTuple):
 
 
 def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, list[str]]:
+    """End the pause for a run, as `end_pause` does."""
+    resume_service.interrupt(host, read_pause(host), "stop")
+    return end_pause(host, timeouts, is_reported=True)
+
+
+def end_pause(host: Host, timeouts: ReadinessTimeouts, *, is_reported: bool) -> tuple[Pause, list[str]]:
     """End the pause. Return it, and the names of the reloaded proxies.
 
-    Raises StepFailed after trying every client; those that failed stay recorded.
+    Raises StepFailed after trying every client; those that failed stay recorded, with whether a run reports them.
     """
     pause = _read_own_pause(host)
     if not pause.entries:
@@ -195,7 +203,7 @@ def restore_clients(host: Host, timeouts: ReadinessTimeouts) -> tuple[Pause, lis
     errors.update(workloads.blocked)
     restart = _restart_workloads(host, workloads, timeouts, proxies)
     errors.update(_unaccepted_failures(host, workloads, restart, timeouts))
-    _save_unrestored(host, pause, workloads.paused, errors, workloads.blocked)
+    _save_unrestored(host, pause, workloads.paused, errors, workloads.blocked if is_reported else errors)
     reloaded = sorted(proxies.reloaded)
     if errors:
         raise _combine_errors(errors, workloads, restart, reloaded)
@@ -282,12 +290,14 @@ def _start_with_bystanders(host: Host, local: Sequence[Entry], ended: Sequence[E
 
 
 def _save_unrestored(
-    host: Host, pause: Pause, local: Sequence[Entry], errors: Mapping[Entry, str], untried: Collection[Entry]
+    host: Host, pause: Pause, local: Sequence[Entry], errors: Mapping[Entry, str], unmarked: Collection[Entry]
 ) -> None:
     """Save the pause with only the entries that a later run still has to restore."""
-    remaining = [entry if entry in untried else entry._replace(has_failed=True) for entry in errors]
+    remaining = [entry if entry in unmarked else entry._replace(has_failed=True) for entry in errors]
     if has_mismatch(host) or _awaits_driver(host, pause):  # these lack their GPUs, so the repair has to restart them
         remaining += [entry for entry in local if entry not in errors]
+    if not remaining:
+        resume_service.uninstall(host)
     save_pause(host, pause._replace(entries=tuple(remaining)))
 
 

@@ -22,6 +22,7 @@ from ...nvidia.site_commands import find_tuning_files
 from ...nvidia.waiting_kernel import waiting_kernel
 from ...system.boot.reboot_causes import newest_kernel, reboot_causes
 from ...system.kubernetes.kubelet import find_kubelet
+from ...system.kubernetes.memory_manager import find_static_state
 from ...system.kubernetes.node import jobs, with_declarations
 from ...system.kubernetes.probe import find_cluster, pods
 from ...system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
@@ -84,6 +85,7 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "pool_notes": _pool_notes,
         "control": lambda context: control_facts(context.host),
         "old_kernel_commands": lambda context: old_kernel_commands(context.host),
+        "memory_state": lambda context: find_static_state(context.host),
         "has_debs": lambda context: bool(context.host.which("apt-get")),
         "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),

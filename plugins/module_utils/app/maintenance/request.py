@@ -281,6 +281,15 @@ def restore_clients(host: Host, timeouts: Fields) -> Fields:
     }
 
 
+def delete_memory_state(host: Host) -> Fields:
+    from ...system.kubernetes import memory_manager
+
+    path = memory_manager.find_static_state(host)
+    if path:
+        memory_manager.delete_for_reboot(host, path)
+    return {"changed": bool(path)}
+
+
 def check_toolkit(_host: Host, settings: Fields) -> None:
     from .merged_settings import merged_settings
     from .toolkit_version import require_toolkit
@@ -330,6 +339,7 @@ CHANGES = _by_name(
     change_cordoned_node,
     pause_clients,
     restore_clients,
+    delete_memory_state,
     check_toolkit,
     install_updates,
     restore,

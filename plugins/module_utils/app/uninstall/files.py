@@ -36,7 +36,12 @@ PASS_SERVICES = (
     installation.HELPER_SERVICE,
     "bcd-device-plugin.service",
 )
-BOOT_SERVICES = ("bcd-fabric-manager.timer", installation.FABRIC_REPAIR_SERVICE, installation.HOLDS_SERVICE)
+BOOT_SERVICES = (
+    "bcd-fabric-manager.timer",
+    installation.FABRIC_REPAIR_SERVICE,
+    installation.HOLDS_SERVICE,
+    installation.RESUME_SERVICE,
+)
 FABRIC_START = f"{UNITS}/multi-user.target.d/bcd-fabric-manager.conf"  # the one file that an uninstallation writes
 CONFIG_FOLDER = "/etc/bcd"
 CONFIG_FILES = (installation.PROXY_CONFIG, installation.CONFIG)
@@ -77,6 +82,7 @@ KEPT = (
     Kept("sets kernel parameters at boot", ("/etc/sysctl.d/90-bcd*.conf",)),
     Kept("reserves huge pages at boot", (f"{UNITS}/bcd-hugepages.service",)),
     Kept("mounts huge pages", (f"{UNITS}/dev-hugepages*.mount",), contains="bettercompute.bcd"),
+    Kept("lets the kubelet start after the next boot, which removes it", ("/etc/tmpfiles.d/bcd-memory-manager.conf",)),
     Kept("sets the CPU governor at boot", ("/etc/tmpfiles.d/bcd-cpu.conf",)),
     Kept("sets kernel arguments", ("/etc/default/grub.d/*-bcd-*.cfg", "/usr/lib/bootc/kargs.d/90-bcd-*.toml")),
     Kept(

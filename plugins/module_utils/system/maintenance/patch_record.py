@@ -56,7 +56,7 @@ PLAIN = re.compile(r"[\w./:+-]+", re.ASCII)  # Ansible would evaluate or split o
 AWAITS_REBOOT = "AwaitsReboot"
 REBOOT_BY_HAND = (
     "It has its updates, but Ansible cannot reboot its own machine. Reboot it yourself, then run patch on it, which "
-    "verifies it and starts its paused workloads."
+    "verifies it."
 )
 IF_REMOVED = "the host then repeats a finished bcd_reboot_request, and may return to service half patched"
 

@@ -9,18 +9,20 @@ import json
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
+from ...engine.step import Step
 from ...errors import BcdError, NotKnownYet
 from ...system.kernel.page_pools import Node, Size, Wanted
+from ...system.kubernetes.memory_manager import STATE_FILE, plan_deletion_at_boot
 
 DEFAULT_ROOT = "/var/lib/kubelet"
-STATE_FILE = "memory_manager_state"
 
 
 class KubeletAdvice(NamedTuple):
-    """Each is a warning or "". `restart` goes with a change. `stale_state` lasts until the site has acted on it."""
+    """Each text is a warning or "". `restart` goes with a change. `stale_state` lasts until the next boot."""
 
     restart: str = ""
     stale_state: str = ""
+    boot_steps: tuple[Step, ...] = ()  # after which the kubelet starts at the next boot
 
 
 def probe_kubelet(host: Host, wanted: Wanted, is_resizing: bool) -> KubeletAdvice:
@@ -47,8 +49,9 @@ def _advise(host: Host, wanted: Wanted, is_resizing: bool) -> KubeletAdvice:
     if _is_stale(host, path, wanted, is_resizing) and not is_uninstalled(host, kubelet):
         return KubeletAdvice(
             stale_state=f"The kubelet's Static memory manager has recorded other pool sizes in {path}, so the kubelet "
-            "will fail at its next start, also after a reboot. Once the pools have their new size, drain the node and "
-            f"run: systemctl stop {service} && rm {path} && systemctl start {service}"
+            "cannot restart until the next boot has deleted that file. To restart it sooner, drain the node and "
+            f"run: systemctl stop {service} && rm {path} && systemctl start {service}",
+            boot_steps=tuple(plan_deletion_at_boot(host, path)),
         )
     if not kubelet.pid:
         return KubeletAdvice()

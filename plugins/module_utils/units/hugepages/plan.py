@@ -64,9 +64,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     steps = [step for step in page_pools.resize_steps(supported, observed.pools, history) if step.group not in withheld]
     if steps:
         steps[0] = steps[0]._replace(warning=observed.kubelet.restart, targets=(RESIZE,))
-    builder.add(*steps)
-    if observed.kubelet.stale_state:
-        builder.warn(observed.kubelet.stale_state)
+    builder.add(*observed.kubelet.boot_steps, *steps)
     history = history._replace(failed=history.failed | withheld)  # these pools fall short, as after a rejected write
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))
@@ -82,7 +80,14 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         _plan_reservation(builder, wanted, observed, history)
     with builder.group("restore at boot"):
         _plan_systemd_units(builder, settings, wanted, observed, history)
+    if not steps:  # only then is it known whether the pools need a reboot
+        _warn_of_stale_state(builder, observed.kubelet)
     return builder.plan()
+
+
+def _warn_of_stale_state(builder: PlanBuilder, kubelet: KubeletAdvice) -> None:
+    if kubelet.stale_state and all(wait.reason != "RebootRequired" for wait in builder.plan().pending):
+        builder.warn(kubelet.stale_state)
 
 
 def plan_image(settings: Settings, observed: State, _history: History) -> Plan:

@@ -181,6 +181,7 @@ class BootFacts(NamedTuple):
     kernel: str = ""
     newest_kernel: str = ""  # that is installed; needs `health`
     old_kernel_commands: Sequence[str] = ()  # they make the kernel from before the last patch the default
+    memory_state: str = ""  # the file of the kubelet's Static memory manager, which a boot may outdate
     has_debs: bool = False
     packages_digest: str = ""  # during a patch; needs `health`
     going_down: str = ""

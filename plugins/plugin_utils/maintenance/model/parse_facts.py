@@ -74,6 +74,7 @@ def _boot(values: Result) -> BootFacts:
         kernel=values.get("kernel") or "",
         newest_kernel=values.get("newest_kernel") or "",
         old_kernel_commands=values.get("old_kernel_commands") or (),
+        memory_state=values.get("memory_state") or "",
         has_debs=bool(values.get("has_debs")),
         packages_digest=values.get("packages_digest") or "",
         going_down=values.get("going_down") or "",

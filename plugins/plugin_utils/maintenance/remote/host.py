@@ -193,7 +193,7 @@ class RemoteHost(Journal):
         return self._send_leased("change_cordoned_node", options=options)
 
     def pause_clients(self, selection: Result, playbook: str) -> Result:
-        """Stop the selected clients, also for the next boots."""
+        """Stop the selected clients. After a boot, the host starts them only if no run comes."""
         return self._send_leased("pause_clients", selection=selection, playbook=playbook)
 
     def restore_clients(self, timeouts: Result, *, is_admitted: bool = True) -> Result:
@@ -201,6 +201,10 @@ class RemoteHost(Journal):
         if is_admitted:
             return self._send_leased("restore_clients", timeouts=timeouts)
         return self._send("restore_clients", timeouts=timeouts)
+
+    def delete_memory_state(self) -> Result:
+        """Delete the state file of the kubelet's Static memory manager, also at the next boot."""
+        return self._send_leased("delete_memory_state")
 
     def read_updates(
         self, scope: Scope, *, refreshes: bool, downloads: bool = False, is_preview: bool = False

@@ -34,7 +34,7 @@ from .patch_preview import patch_notes, scope_lines, update_lines
 from .units import MAY_REBOOT_AGAIN, following_line, following_units, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
-ON_CONTROLLER = "Ansible runs on this host, so you reboot it yourself. Its workloads stay paused until the next run."
+ON_CONTROLLER = "Ansible runs on this host, so you reboot it yourself. It starts its paused workloads after that boot."
 
 
 def preview_reboot(occupancy: Occupancy, work: Work) -> HostPreview:

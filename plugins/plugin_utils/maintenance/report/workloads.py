@@ -51,6 +51,8 @@ def workload_lines(occupancy: Occupancy, *, reboots: bool, pauses: bool = True) 
         servers = [f"virtual machine {guest.name}" for guest in occupancy.guests(servers=True)]
         lines.append(("Restarts with the host", sentences(join_first(servers, MAX_WORKLOADS))))
         lines += _restart_lines(occupancy)
+        if path := facts.boot.memory_state:
+            lines.append(("Delete for a reboot", f"{path}, with which the kubelet might not start."))
         lines.append(("Will not come back after a reboot", _describe_lost(occupancy, pausing, waits=waits)))
     return lines
 

@@ -16,6 +16,7 @@ from ..stages.context import Context, raise_blocker
 from ..stages.drain import drain_host
 from ..stages.patch import patch_host
 from ..stages.pause import await_idle, keep_paused
+from ..stages.reboot import prepare_kubelet
 from ..stages.updates import check_updates, install_updates
 from .reboot import (
     check_repair,
@@ -62,6 +63,7 @@ def _patch(context: Context, decision: Decision) -> Outcome:
             record = patch_host(context, facts, install_updates)
             facts = await_idle(context)
             if context.options.is_local:
+                prepare_kubelet(context, facts)
                 return _leave_reboot_to_operator(context, record)
         except Stop as stop:
             return fail_after_change(context, stop.blocker)

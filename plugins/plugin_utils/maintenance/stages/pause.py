@@ -75,7 +75,7 @@ def note_clients(context: Context, facts: Facts) -> None:
 
 
 def pause_clients(context: Context, timeout: int = RETRY_SECONDS) -> None:
-    """Stop the known monitors and the clients that the site has named, also for the next boots. Raises Stop."""
+    """Stop the known monitors and the clients that the site has named, also across a reboot. Raises Stop."""
     state = context.pause
     plan = context.work.pause
     state.is_active = True
@@ -129,7 +129,7 @@ def _retryable_problem(result: Result) -> str:
 
 
 def keep_paused(context: Context) -> None:
-    """Leave the clients to the run that verifies the host."""
+    """Leave the clients to the host, which starts them after its next boot."""
     context.pause.must_restore = False
 
 

@@ -36,6 +36,7 @@ def reboot_host(context: Context, facts: Facts, purpose: str = "") -> None:
     host = context.host
     context.require(Moment.REBOOT, facts)
     purpose = purpose or ", ".join(facts.boot.reasons or facts.boot.rebooted_for)
+    prepare_kubelet(context, facts)
     context.losses.expect(all_jobs(facts))
     host.say(f"Rebooting for {purpose}" if purpose else "Rebooting")
     timeout = context.options.boot.reboot_timeout
@@ -58,6 +59,13 @@ def reboot_host(context: Context, facts: Facts, purpose: str = "") -> None:
     if context.pause.is_active:  # the boot may have started a client that was down before
         note_clients(context, after)
         pause_clients(context, context.options.verification.ready_timeout)
+
+
+def prepare_kubelet(context: Context, facts: Facts) -> None:
+    """Delete the file that could keep the kubelet from starting after a reboot. Raises Stop."""
+    path = facts.boot.memory_state
+    if path and (problem := problem_of(context.host.delete_memory_state())):
+        raise Stop(Blocker("RebootFailed", Effect.FAIL, f"Cannot delete {path}: {problem}", rules_out_kernel=True))
 
 
 class AfterReboot(NamedTuple):

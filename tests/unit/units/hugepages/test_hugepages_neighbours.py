@@ -57,12 +57,13 @@ def test_the_warning_stays_until_the_kubelet_has_recorded_the_pools(settings):
     assert converge_unit(UNIT, host, settings).warnings == ()
 
 
-def test_pages_that_come_at_the_next_boot_are_named_before_it():
+def test_pages_that_come_at_the_next_boot_need_no_warning_because_it_deletes_the_file():
     host = worker(checkpoint(0, 0))
     host.finds(at_runtime=1)
     outcome = converge_unit(UNIT, host, {"pages1g": 8})
     assert [wait.reason for wait in outcome.pending] == ["RebootRequired"]
-    assert "also after a reboot" in outcome.warnings[0]
+    assert outcome.warnings == ()
+    assert f'r! "{STATE}"' in host.text("/etc/tmpfiles.d/bcd-memory-manager.conf").splitlines()
 
 
 def test_a_state_file_in_an_unknown_format_is_named_with_the_change():

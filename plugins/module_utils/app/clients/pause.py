@@ -72,7 +72,9 @@ def find_clients(real: Host, selection: Selection) -> list[Client]:
     return clients + pods.find_other_plugins(processes, clients) + kept
 
 
-def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
+def pause_clients(
+    host: Host, selection: Selection, playbook: str, before_stop: Callable[[Host], None] = lambda _host: None
+) -> Pause:
     """Pause the clients, in addition to those of an earlier pause, and wait until they are gone. Raises BcdError."""
     earlier = pause = _read_own_pause(host)
     resume_service.interrupt(host, earlier, "restart")
@@ -95,7 +97,7 @@ def pause_clients(host: Host, selection: Selection, playbook: str) -> Pause:
     pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:
         save_pause(host, pause)
-    resume_service.install(host)
+    before_stop(host)
     _stop_all(host, pause)
     _await_stopped(host, clients, found)
     return pause

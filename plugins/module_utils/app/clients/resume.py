@@ -19,7 +19,7 @@ from ...errors import BcdError, StepFailed
 from ...formats.command_output import on_one_line
 from ...system.maintenance import patch_record
 from ...system.maintenance.paused import Pause, read_pause
-from . import compose
+from . import compose, resume_service
 from .failures import is_booting
 from .pause import end_pause
 from .stability import ReadinessTimeouts
@@ -78,6 +78,11 @@ def _read_attempt(host: Host) -> patch_record.Attempt:
     with suppress(BcdError):  # the next run reports a damaged record
         return patch_record.read_record(host).attempt
     return patch_record.Attempt()
+
+
+def install(host: Host) -> None:
+    """Have the next boot run this program. Raises StepFailed."""
+    resume_service.install(host, __name__)
 
 
 def main() -> int:

@@ -36,12 +36,12 @@ WantedBy={target}
 """
 
 
-def install(host: Host) -> None:
-    """Enable the service for the next boot, without a daemon-reload. Raises StepFailed."""
+def install(host: Host, module: str) -> None:
+    """Have the next boot run the module's `main`, without a daemon-reload. Raises StepFailed."""
     if not host.exists(SYSTEMD_RUN_DIR):
         return
     unit = probe_unit_file(host, UNIT.name, UNIT.wanted_by)
-    program = probe_program(host, PROGRAM, unit.file, _main_module, may_be_damaged=False)
+    program = probe_program(host, PROGRAM, unit.file, lambda: module, may_be_damaged=False)
     if program.is_from_newer_release:
         return
     builder = PlanBuilder()
@@ -52,12 +52,6 @@ def install(host: Host) -> None:
         builder.add(enable_managed(unit))
     for step in builder.plan().steps:
         host.apply(step)
-
-
-def _main_module() -> str:
-    from . import resume
-
-    return resume.__name__
 
 
 def uninstall(host: Host) -> None:

@@ -255,10 +255,10 @@ def change_cordoned_node(_host: Host, options: Fields) -> Fields:
 
 
 def pause_clients(host: Host, selection: Fields, playbook: str) -> Fields:
-    from ..clients import pause
+    from ..clients import pause, resume
     from ..clients.model import selection_of
 
-    paused = pause.pause_clients(host, selection_of(**selection), playbook)
+    paused = pause.pause_clients(host, selection_of(**selection), playbook, resume.install)
     return {"changed": bool(paused.entries), "clients": paused.names()}
 
 

@@ -41,7 +41,7 @@ class Site:
 
     def run(self, playbook, **given):
         """Run a playbook with the arguments of `Run`. A `hook` gets each operation's name, and a function to do it."""
-        run = SiteRun(self, playbook, argv=["ansible-playbook", f"bettercompute.bcd.{playbook}"], **given)
+        run = SiteRun(self, playbook, **{"argv": ["ansible-playbook", f"bettercompute.bcd.{playbook}"], **given})
         with controller_side(self.clock):
             run.play()
         self.host.settle()

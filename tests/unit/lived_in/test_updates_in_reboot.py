@@ -64,7 +64,7 @@ def test_it_stops_untouched_with_the_same_command_for_patch(host, site, typed, p
 
 
 def test_a_job_is_told_which_playbook_to_launch(site):
-    stopped = site.run("reboot", request="may", update_system=True)
+    stopped = site.run("reboot", argv=(), request="may", update_system=True)
     assert "run the patch playbook in place of reboot, adding -e bcd_patch_update_driver=false" in stopped.error
 
 

@@ -8,13 +8,10 @@ from __future__ import annotations
 from contextlib import suppress
 
 from ....module_utils.engine.unit_names import NVIDIA_DRIVER
-from ....module_utils.formats.playbook_commands import IF_NEEDED
-from ....module_utils.system.maintenance.state import PATCH, ROLLOUT, NextRun
+from ....module_utils.system.maintenance.state import ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ..decide.patch_result import ONLY_DRIVER, left_by_driver_update
-from ..decide.work.patch import refuse_undeclared_driver
-from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, reboot_causes
-from ..model.facts import Facts
+from ..decide.work.patch import reboot_without_update, refuse_undeclared_driver
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
 from .assess import plan_units
@@ -45,24 +42,12 @@ def _predict_versions(context: Context) -> Versions | None:
     return updates["versions"] if request.scope.updates_system or updates["changes"] else None
 
 
-def _is_unhealthy(facts: Facts) -> bool:
-    """Return whether the GPUs need the reboot, which must not wait for an update."""
-    causes = reboot_causes(facts)
-    return bool(facts.maintenance.recovery_action) or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes
-
-
 def _run_before_update(context: Context) -> NextRun | None:
     """Return the reboot of a sick host, or the rollout of a required driver that the host has accepted and lacks."""
     reboot = context.work.reboot
-    requires_driver = reboot.request.scope.requires_driver
-    without_update = []
-    if reboot.request.scope.updates_system and not reboot.open_record:
-        without_update += ["bcd_reboot_request=", "bcd_reboot_update_system=false"]
-    if requires_driver:
-        without_update.append("bcd_reboot_update_driver=false")
-    if without_update and _is_unhealthy(context.start):
-        return NextRun(PATCH, [IF_NEEDED, *without_update])
-    if not requires_driver:
+    if recovery := reboot_without_update(context.start, reboot):
+        return recovery
+    if not reboot.request.scope.requires_driver:
         return None
     plan = plan_units(context.host, [], context.start, has_section=False)
     return NextRun(ROLLOUT) if NVIDIA_DRIVER in plan.get("unconverged", ()) else None

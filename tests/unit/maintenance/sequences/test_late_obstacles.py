@@ -105,7 +105,7 @@ def test_no_drain_begins_if_the_window_closes_while_the_update_is_checked(tmp_pa
 
     def slow_mirror(_machine):
         fleet.clock.sleep(10)
-        return {"changed": False, "update": "", "updates": {"versions": {"kernel": "6.8.0-90", "driver": ""}}}
+        return {"changed": False, "updates": {"changes": [], "versions": {"kernel": "6.8.0-90", "driver": ""}}}
 
     hook = at("read_updates", slow_mirror)
     run = fleet.run(

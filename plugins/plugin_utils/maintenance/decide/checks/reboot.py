@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from .....module_utils.tenants.model import Kind, Tenant
 from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
 from .....module_utils.tenants.waivers import Waivers
-from ...model.blocker import PACKAGES_UNAVAILABLE, Reason
+from ...model.blocker import PACKAGES_UNAVAILABLE, Reason, Remedy
 from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
-from ..work.patch import refuse_undeclared_driver
+from ..work.patch import reboot_without_update, refuse_undeclared_driver
 
 
 def host_has_hold_or_vm(situation: Situation) -> Reason | None:
@@ -74,7 +74,10 @@ def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:
 def update_is_refused(situation: Situation) -> Reason | None:
     """The host cannot read or install its updates. A kept drain outlasts that, which the sequence sees to."""
     refusal = situation.work.reboot.reading.refusal
-    return Reason(refusal.cause, refusal.fix) if refusal and not situation.facts.stored.kept_drain else None
+    if refusal is None or situation.facts.stored.kept_drain:
+        return None
+    recovery = reboot_without_update(situation.facts, situation.work.reboot)
+    return Reason(refusal.cause, refusal.fix, Remedy(first_run=recovery))
 
 
 def update_brings_undeclared_driver(situation: Situation) -> Reason | None:

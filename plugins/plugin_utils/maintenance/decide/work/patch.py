@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from .....module_utils.formats.playbook_commands import IF_NEEDED
 from .....module_utils.system.boot.reboot_causes import KERNEL
 from .....module_utils.system.maintenance.patch_record import IDLE, CompleteDates, PatchRecord
 from .....module_utils.system.maintenance.state import PATCH, ROLLOUT, NextRun
@@ -17,7 +18,15 @@ from ...model.schedule import format_moment
 from ...model.work import NO_READING, Reading, Reboot, Request, Work
 from ..patch_result import unbooted_kernel, unused_kernel, without_unused_kernel
 from ..rollback_advice import abandoned_kernel, left_by_rollback
-from .reboot import HEALTH_CAUSE, applicable_request, read_reboot, reboot_causes, reboot_work, request_settings
+from .reboot import (
+    DRIVER_CAUSE,
+    HEALTH_CAUSE,
+    applicable_request,
+    read_reboot,
+    reboot_causes,
+    reboot_work,
+    request_settings,
+)
 
 
 def find_patch(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
@@ -112,6 +121,20 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
         "Apply that first with the playbook rollout, or change it.",
         Remedy(first_run=NextRun(ROLLOUT)),
     )
+
+
+def reboot_without_update(facts: Facts, reboot: Reboot) -> NextRun | None:
+    """Return the run for a host whose update is refused, if its GPUs need the reboot, which must not wait."""
+    causes = reboot_causes(facts)
+    if not (facts.maintenance.recovery_action or HEALTH_CAUSE in causes or DRIVER_CAUSE in causes):
+        return None
+    scope = reboot.request.scope
+    if scope.updates_system and reboot.open_record:  # only the update can finish that patch
+        return None
+    settings = [IF_NEEDED, "bcd_reboot_update_system=false", "bcd_reboot_update_driver=false"]
+    if reboot.request.name and scope.updates_system:  # which has to stay unfinished
+        settings.append("bcd_reboot_request=")
+    return NextRun(PATCH, settings)
 
 
 def expected_left_out(facts: Facts, request: Request, updates: Updates) -> list[LeftOut]:

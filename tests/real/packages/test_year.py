@@ -212,6 +212,7 @@ def test_a_year_under_patch(make_site, name):
 def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_site):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host
+    host.remove_nvswitches()  # without Fabric Manager, its GPUs would not be verified
     converge(site, {"nvidia-driver": {"branch": "580", "hold": True}})
 
     for month in (1, 2, 3):
@@ -266,6 +267,7 @@ def test_the_advice_for_a_superseded_kernel_without_headers(make_site):
 def test_the_advice_for_a_kernel_whose_module_is_not_published_yet(make_site):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host
+    host.remove_nvswitches()  # without Fabric Manager, its GPUs would not be verified
     converge(site, {"nvidia-driver": {"branch": "580", "hold": True, "holdKernel": False}})
     host.begin_month(1)
     host.update_by_hand()

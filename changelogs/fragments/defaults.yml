@@ -9,7 +9,8 @@ breaking_changes:
     reboot used to end the job. To end it, add ``-e bcd_reboot_ignore_processes=true``.
   - >-
     reboot playbook - it evicts a Node's pods, and skips the host if a PodDisruptionBudget refuses that. It used to
-    reboot under them. To do so, set ``bcd_reboot_drain: false``, and for GPU pods ``bcd_reboot_ignore_processes: true``.
+    reboot under them. To do so, set ``bcd_reboot_drain: false``, and for GPU pods
+    ``bcd_reboot_ignore_processes: true``.
   - >-
     rollout, reboot and reset playbooks - they wait up to an hour for the pods of Jobs and pods without a controller,
     and then skip the host with ``still has jobs``. To evict those pods, set ``bcd_maintenance_wait_for_jobs: false``.

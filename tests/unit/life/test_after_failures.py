@@ -53,6 +53,6 @@ def test_a_limited_patch_day_names_the_rest_of_the_pool(after):
 
 
 def test_a_reboot_that_lacks_settings_does_not_send_back_to_the_failed_reset(after):
-    life = after("docker: hold; converge; xid 119; reset; next xid119@gpu_reset; next")
+    life = after("docker spares-servers: hold; converge; xid 119; reset; next xid119@gpu_reset; next")
     [command] = advice.commands(life.last)
     assert life.run(command).passed == ["gpu-01"]

@@ -14,7 +14,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.stab
 from .host import NAME
 
 PATIENCE = ReadinessTimeouts(stable_time=60, ready_timeout=300, playbook="rollout")
-SERVERS = ("notebook", "llm-serve-1", "transcoder", "ollama")
+SERVERS = ("notebook", "llm-serve-1", "transcoder", "tenant", "ollama")
 DONE = {"rollout": "changed", "reboot": "proved", "reset": "reset"}
 
 

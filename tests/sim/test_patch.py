@@ -92,7 +92,7 @@ def test_a_driver_that_the_first_host_does_not_get_has_its_own_canary(tmp_path, 
     if is_lockstep:
         tasks.append({"ansible.builtin.debug": {}, "run_once": True})
     (tmp_path / "verify.yml").write_text(json.dumps(tasks), encoding="utf-8")
-    settings = ("update_driver=false", "max_unavailable=2", "verify_tasks=verify.yml")
+    settings = ("request=2026-12", "update_driver=false", "max_unavailable=2", "verify_tasks=verify.yml")
 
     played = hosts.play("patch", "-e", " ".join(f"bcd_patch_{setting}" for setting in settings))
 

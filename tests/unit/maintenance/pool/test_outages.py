@@ -129,8 +129,8 @@ def test_an_administrators_drain_is_left_alone_until_the_printed_override(tmp_pa
 
 
 @pytest.mark.slow
-def test_an_attended_run_takes_it_last_and_says_that_it_is_still_drained(tmp_path):
-    pool = Timer(tmp_path, 2, max_unavailable=2, bcd_maintenance_unattended=False)
+def test_a_run_that_may_take_it_does_so_last_and_says_that_it_is_still_drained(tmp_path):
+    pool = Timer(tmp_path, 2, max_unavailable=2, bcd_maintenance_unattended=False, skip_drained=False)
     pool["a0"].drained_by = "others"
 
     run = pool.patch()

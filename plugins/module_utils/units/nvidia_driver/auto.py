@@ -96,7 +96,7 @@ def choose_branch(host: Host, want_open: bool | None, gpus: Sequence[PciGpu], hi
     supported = supported_branches(want_open, gpus)
     packages = probe_packages(host, package_globs(host), UNIT)
     indexed = indexed_branches(host, packages)
-    branches = [branch for branch in indexed if supported.contains(int(branch))]
+    branches = candidate_branches(indexed, supported)
     chosen = _newest_usable(host, packages, _current_drivers(host, packages, branches, want_open, gpus), history)
     if chosen is None:
         return AutoBranch("", _describe_no_branch(packages, supported))
@@ -108,6 +108,11 @@ def choose_branch(host: Host, want_open: bool | None, gpus: Sequence[PciGpu], hi
     if supported.last and supported.last < max(map(int, indexed)):
         return chosen._replace(reason=f"{chosen.reason} This host needs {supported.words}.")
     return chosen
+
+
+def candidate_branches(indexed: Iterable[str], supported: BranchRange) -> list[str]:
+    """Return the branches that a first driver may have. Every limit on the branch belongs here."""
+    return [branch for branch in indexed if supported.contains(int(branch))]
 
 
 def _newest_usable(host: Host, packages: Packages, drivers: Iterable[Choice], history: History) -> AutoBranch | None:

@@ -66,6 +66,9 @@ JOBS = {
     "train.py in container aaaaaaaaaaaa": lambda host: add(
         host, f"{USERS_SLICE}/user.slice/libpod-{'a' * 64}.scope", "python3 train.py"
     ),
+    "train.py in service app-pycharm@1.service": lambda host: add(
+        host, f"{USERS_SLICE}/app.slice/app-pycharm@1.service", "python3 train.py"
+    ),
     "python3 finetune.py": lambda host: add(host, "/system.slice/run-r7.scope", "python3 finetune.py"),
     "ipykernel_launcher in container bench": lambda host: bench(host, LAB, KERNEL, gpu="", call="running\n"),
     "ipykernel_launcher in service lab.service": lambda host: start_cell(host, "python3 /bin/papermill report.ipynb"),

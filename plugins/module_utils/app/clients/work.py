@@ -114,23 +114,26 @@ def _work_in_login(name: str, tree: Tree) -> list[Work]:
 
 
 def _users_services(host: Host, processes: Sequence[Process], declarations: Declarations) -> list[Work]:
-    """Return the declared jobs, and those that no package has.
+    """Return the declared jobs, the services that no package has, and the jobs in the others, such as a desktop's.
 
     Only a home folder shows which are enabled, and its server may hang.
     """
     groups: dict[tuple[str, str], list[Process]] = {}
     for process in processes:
-        if process.user_service and not (process.login or AUTOMATIC.match(process.user_service)):
+        if process.user_service and not process.login:
             groups.setdefault((process.user, process.user_service), []).append(process)
     found = []
     for (uid, name), members in groups.items():
         file = re.sub(r"@.*\.", "@.", name)
         is_job = declarations.singles_out_job(name)
-        if is_job or not any(host.exists(f"{folder}/{it}") for folder in USER_UNIT_DIRS for it in (name, file)):
-            place = f"service {name} of user {ContainerNames(host).account(uid)}"
-            programs = [Work(place, [process.pid for process in members], why=OF_USER)]
-            programs += _work_in(place, Tree(host, [process for process in members if not process.container]))
-            found += _as_declared_job(place, programs) if is_job else programs
+        is_packaged = any(host.exists(f"{folder}/{it}") for folder in USER_UNIT_DIRS for it in (name, file))
+        tree = Tree(host, [process for process in members if not process.container])
+        if AUTOMATIC.match(name) or (is_packaged and not is_job):
+            found += _own_jobs(f"service {name}", tree)
+            continue
+        place = f"service {name} of user {ContainerNames(host).account(uid)}"
+        programs = [Work(place, [process.pid for process in members], why=OF_USER), *_work_in(place, tree)]
+        found += _as_declared_job(place, programs) if is_job else programs
     return found
 
 
@@ -192,10 +195,11 @@ def _other_places(host: Host, processes: Sequence[Process], known: Collection[st
 
 
 def _logins_and_services(host: Host, processes: Sequence[Process]) -> dict[str, list[Process]]:
-    """Leave out the one in which bcd runs."""
+    """Leave out the users' services, and the one in which bcd runs."""
     groups: dict[str, list[Process]] = {}
     for process in processes:
-        if (process.login or process.service) and not process.container:
+        is_in_service = process.service and not process.user_service
+        if (process.login or is_in_service) and not process.container:
             groups.setdefault(process.login or process.service, []).append(process)
     own_pid = host.link("/proc/self")
     return {name: members for name, members in groups.items() if all(str(it.pid) != own_pid for it in members)}

@@ -9,6 +9,7 @@ import re
 import shlex
 
 import pytest
+from ansible.utils.vars import load_extra_vars
 
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, snapshot
@@ -30,7 +31,9 @@ def host():
 def run(site, command, **inventory):
     argv = shlex.split(command)
     extra = dict(word.split("=") for word in argv if "=" in word)
-    return site.run(argv[1].rpartition(".")[2], argv=argv, check="--check" in argv, **inventory | extra)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(load_extra_vars, "extra_vars", extra, raising=False)  # Ansible's cache
+        return site.run(argv[1].rpartition(".")[2], argv=argv, check="--check" in argv, **inventory | extra)
 
 
 def advised(stopped, lead):
@@ -98,4 +101,11 @@ def test_a_site_with_the_variable_in_its_inventory_can_run_both_playbooks(host, 
 def test_a_renamed_or_false_variable_does_not_stop_it(host, site, inventory):
     versions = host.apt.versions()
     assert_done(site.run("reboot", request="firmware", **inventory))
+    assert host.apt.versions() == versions
+
+
+def test_the_inventorys_variable_does_not_stop_a_reboot_without_a_request(host, admin, site):
+    admin.converge({"kernel-arguments": {"arguments": ["nosmt"]}})
+    versions = host.apt.versions()
+    assert_done(run(site, f"{COMMAND}reboot", bcd_reboot_update_system=True))
     assert host.apt.versions() == versions

@@ -241,7 +241,7 @@ def test_a_bad_driver_goes_back_with_a_rollout(host, site):
     for _run in ("patches", "only verifies"):
         failure = site.run("patch").stats["failed"][NAME]
         assert "verify_gpus" not in failure
-        assert f"set version: {OLD_DRIVER} on nvidia-driver, and run rollout" in failure
+        assert f"set version: {OLD_DRIVER} instead of branch on nvidia-driver, and run rollout" in failure
 
     site.run("rollout", section={"nvidia-driver": {**UNITS["nvidia-driver"], "version": OLD_DRIVER}})
     assert site.run("patch").stats["proved"] == [NAME]

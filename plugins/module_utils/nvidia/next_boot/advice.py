@@ -128,7 +128,7 @@ def _update_driver(host: Host, library: str) -> str:
     if not is_known(applied) or NVIDIA_DRIVER not in applied:
         return f"{describe_adding_driver(library)}, then {UPDATE_BOTH}"
     if version := applied[NVIDIA_DRIVER].get("version"):
-        return f'remove or raise version: "{version}" in {NVIDIA_DRIVER} and converge, then {UPDATE_BOTH}'
+        return f'replace version: "{version}" with branch: auto in {NVIDIA_DRIVER} and converge, then {UPDATE_BOTH}'
     return UPDATE_BOTH
 
 

@@ -49,8 +49,8 @@ def _missing_build(host: Host, packages: Packages, library: str) -> str:
     if not listed or is_offered(FABRIC, offered, library):
         return ""
     return (
-        f"The package index has no Fabric Manager {library}. Roll out a driver version that has one, or add it to "
-        f"your mirror and run: {' '.join(backend.refresh)}"
+        f"The package index has no Fabric Manager {library}. Roll out a driver that has one, with version instead of "
+        f"branch, or add it to your mirror and run: {' '.join(backend.refresh)}"
     )
 
 

@@ -88,7 +88,7 @@ def objection(
     if missed := _other_versions(found, named):
         return (
             f"bring {_listed(missed)}, which belongs to another driver version than the requested one. Pin the "
-            "driver's version in the package manager, or choose the version that its repository prefers."
+            "driver's version in the package manager, or set the version that its repository prefers instead of branch."
         )
     kernels = _unnamed(found, KERNELS, wanted)
     if kernels and not may_add_kernel:

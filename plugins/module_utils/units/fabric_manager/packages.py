@@ -185,7 +185,7 @@ def _advise_on_removal(removed: list[str]) -> str:
         return ""
     return (
         "Ubuntu's Fabric Manager fits only its server driver. Set repository in nvidia-driver, in a section with both "
-        "units, to get NVIDIA's. If NVIDIA lacks this version, also set version to one that it has."
+        "units, to get NVIDIA's. If NVIDIA lacks this version, set version to one that it has, instead of branch."
     )
 
 

@@ -116,7 +116,9 @@ def _describe_no_choice(target: Target, installation: Installation, history: His
     packages = installation.packages
     sets, offered = _offered_sets(target, installation, history, installation.release)
     if unusable := choose(sets, offered, packages, target.branch, target.version):
-        fix = "Choose another version" if unusable.set.prebuilt else "Boot a kernel that the repositories provide"
+        fix = "Boot a kernel that the repositories provide"
+        if unusable.set.prebuilt:
+            fix = "Set another version instead of branch"
         return join_texts(
             f"{_obstacle(target, installation, unusable)}, and no newer kernel can have the driver.",
             f"{fix}, or add the missing packages to a repository.",

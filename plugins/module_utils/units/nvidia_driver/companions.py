@@ -272,7 +272,7 @@ def _describe_gap(companion: Companion, packages: Packages, offered: tuple[Offer
     available = describe_offers(companion, offered, version, packages.manager)
     return (
         f"{companion.title} ({installed}) must match driver {version}, but no repository on this host provides that "
-        f"version. {available} Set version to one of them, set repository, or remove the package."
+        f"version. {available} Set version to one of them instead of branch, set repository, or remove the package."
     )
 
 

@@ -62,7 +62,7 @@ def find_components(
     alternative = "" if lacks_smi else ", or change components"
     message = (
         f"{UNIT}: No repository on this host ({packages.distribution.words}) provides {lacking} for driver "
-        f"{choice.version}. Set version to a driver that the repositories offer{alternative}."
+        f"{choice.version}. Instead of branch, set version to a driver that the repositories offer{alternative}."
     )
     not_offered(builder, f"Install {lacking}", message, refreshed)
     return None
@@ -82,7 +82,7 @@ def _without_unavailable_display(
     if len(found) < len(display):
         builder.warn(
             f"{UNIT}: A GPU drives this host's desktop, but the package index has no X driver for {choice.version}. "
-            "Set version to a driver that the repositories offer, or set components to [] to do without."
+            "Instead of branch, set version to one that the repositories offer, or set components to [] to do without."
         )
     elif not all(is_installed(packages, want) for want in found.values()):
         return names

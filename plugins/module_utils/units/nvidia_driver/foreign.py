@@ -133,6 +133,6 @@ def describe_refusal(foreign: Foreign, target: Target, library: str | None, modu
         keep = f"The running kernel has no module file for version {library}. To keep it, rebuild or reinstall it."
     else:
         is_open = str(module.flavour == OPEN).lower()
-        keep = f"To keep it, set version to the installed one ({library}) and open to {is_open}, or use branch: auto."
+        keep = f"To keep it, set open to {is_open}, and either branch to auto or version to {library}, but not both."
     cause = f"Cannot install packages for driver {target.description}"
     return f"{UNIT}: {cause}. {foreign.origin} {keep} {foreign.replacing}"

@@ -147,7 +147,7 @@ def _continue_installation(
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
         warnings.append(f"{gap} It changes to {choice.set.packager}.")
         if old == NVIDIA and not target.version:
-            fix = f"Set repository, or set version to {choice.version} to change to {choice.set.packager}."
+            fix = f"Set repository, or set version to {choice.version} instead of branch to accept that."
             not_offered(builder, action, f"{gap} {fix}", refreshed)
             return None
     if old == ALMALINUX and not choice.set.prebuilt:

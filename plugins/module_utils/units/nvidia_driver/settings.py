@@ -75,7 +75,7 @@ def check(given: dict[str, Any]) -> Settings:
     if "branch" in wire and branch != AUTO and not re.fullmatch(r"[1-9][0-9]{0,3}", branch):
         raise Refused(f"{UNIT}: Invalid branch {branch!r}. Use auto, or a branch number such as 580.")
     if version and branch == AUTO:
-        raise Refused(f"{UNIT}: branch is auto, but version {version} names the driver. Remove one of them.")
+        raise Refused(f"{UNIT}: branch is auto, but version {version} names the driver. To get it, remove branch.")
     if version and branch and branch_of(version) != branch:
         raise Refused(f"{UNIT}: Version {version} is not in branch {branch}. Change one of them.")
     if version and wire.get("hold") is False:

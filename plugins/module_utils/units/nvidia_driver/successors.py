@@ -311,7 +311,7 @@ def not_offered_again(choice: Choice, version: str, is_open: bool, packages: Pac
 def describe_losses(lost: list[str], choice: Choice, manager: str) -> str:
     """Explain which installed packages the chosen driver lacks, and how to proceed."""
     command = " ".join(backend_for(manager).remove(lost))
-    fix = "Choose another version, or add them to a repository."
+    fix = "Set another version instead of branch, or add them to a repository."
     if any(name.startswith(SIGNED_MODULES) for name in lost):
         fix = "Update the kernel and boot it, and choose the branch's newest driver."
     return (

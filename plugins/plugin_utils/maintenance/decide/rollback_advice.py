@@ -54,7 +54,7 @@ def describe_rollback(facts: Facts) -> str:
             steps = f"drain the host, {steps}"
         lines.append(f"If kernel {after['kernel']} is the cause, {steps}.")
     if before["driver"] not in ("", after["driver"]):
-        steps = f"set version: {before['driver']} on nvidia-driver, and run rollout"
+        steps = f"set version: {before['driver']} instead of branch on nvidia-driver, and run rollout"
         lines.append(f"If driver {after['driver']} is the cause, {steps}.")
     return join_lines(*lines)
 

@@ -146,13 +146,13 @@ def test_packages_are_not_installed_over_a_foreign_driver(files, packages, advic
     assert failure.reason == "Refused"
     assert host.calls == []
     assert advice in failure.message
-    assert f"set version to the installed one ({NEW}) and open to true" in failure.message
+    assert f"set open to true, and either branch to auto or version to {NEW}," in failure.message
     assert converge_driver(host, {"version": NEW}).state == "converged"
 
 
 def test_the_advice_for_a_foreign_proprietary_driver_keeps_it():
     host = running(NEW, "")
     host.put("/usr/bin/nvidia-uninstall", "")
-    assert f"({NEW}) and open to false" in converge_driver(host, {"version": NEW, "open": True}).failure.message
+    assert "set open to false, and" in converge_driver(host, {"version": NEW, "open": True}).failure.message
     assert converge_driver(host, {"version": NEW, "open": False}).state == "converged"
     assert converge_driver(host, {"version": NEW}).state == "converged"

@@ -77,7 +77,7 @@ def test_a_converged_server_stays_as_it_is(site, server):
 def test_a_superseded_x_driver_is_a_warning_whose_advice_works(site):
     host = site((), f"xorg.*={R580}")
     converge(host, {"version": R580})
-    assert "Set version" in converge(add_desktop(host), EXAMPLE).warnings[0]
+    assert "Instead of branch, set version" in converge(add_desktop(host), EXAMPLE).warnings[0]
     converge(host, {"version": R580_UPDATE})
     assert X_DRIVER in host.packages
 
@@ -92,6 +92,6 @@ def test_a_driver_without_nvidia_smi_is_completed_under_a_job(site):
 
 def test_a_superseded_nvidia_smi_is_refused_and_the_advice_works(site):
     host = site((("nvidia-headless-580-server-open",),), f"nvidia-utils.*={R580_UPDATE}")
-    assert refusal(host, EXAMPLE).endswith("Set version to a driver that the repositories offer.")
+    assert refusal(host, EXAMPLE).endswith("Instead of branch, set version to a driver that the repositories offer.")
     converge(host, {"version": R580})
     assert "nvidia-utils-580-server" in host.packages

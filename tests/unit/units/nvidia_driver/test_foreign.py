@@ -101,4 +101,4 @@ def test_a_run_files_driver_without_its_module_is_not_told_to_set_version(settin
     host.boot()
     message = converge_driver(host, settings).failure.message
     assert f"The running kernel has no module file for version {NEW}. To keep it, rebuild or reinstall it." in message
-    assert "set version" not in message
+    assert "version to" not in message

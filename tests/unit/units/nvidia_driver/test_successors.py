@@ -278,7 +278,7 @@ def test_components_come_with_a_new_driver_and_are_added_under_a_job(site):
 def test_a_component_that_the_archive_has_dropped_comes_with_the_next_version(site):
     host = site((), f"code.*={R580}")
     converge(host, {"version": R580})
-    assert "Set version" in refusal(host, {"branch": "580", "components": ["video"]})
+    assert "Instead of branch, set version" in refusal(host, {"branch": "580", "components": ["video"]})
     assert "Unknown component 'nvenc'" in refusal(host, {"branch": "580", "components": ["nvenc"]})
     converge(host, {"version": R580_UPDATE, "components": ["video"]})
 

@@ -23,6 +23,7 @@ options:
       - C(suite) and C(components) describe an apt repository that is not flat. Other package managers ignore them.
       - If you will add a list of your own for the same flat mirror, set only C(suite), to V(./).
       - If a file on the host already defines the same repository, that file and its key are used instead.
+        If that definition is turned off, no source is added, and an installation that needs it waits.
       - A source that was added is updated when the option changes, and removed with the option or the unit.
       - Its files are named C(bcd-nvidia-driver), C(bcd-nvidia-container-toolkit) or C(bcd-kubernetes). Installed
         packages stay when it is removed, and so does a key that rpm has imported.

@@ -83,6 +83,13 @@ def rpm_sources(text: str) -> Iterator[tuple[str, list[str]]]:
             yield name, re.findall(r"[^\s,]+", values.get("baseurl", ""))
 
 
+def with_all_enabled(path: str, text: str) -> str:
+    """Return a source file as it would be if none of its sources were turned off."""
+    if path.endswith(".list"):
+        return re.sub(r"^[ \t]*#[# \t]*(?=deb[ \t])", "", text, flags=re.MULTILINE)
+    return re.sub(r"^[ \t]*enabled[ \t]*[:=].*\n?", "", text, flags=re.MULTILINE | re.IGNORECASE)
+
+
 def _rpm_sections(text: str) -> Iterator[tuple[str, str]]:
     parts = re.split(r"^\[([^\]\n]+)\][ \t]*$", text, flags=re.MULTILINE)
     return zip(parts[1::2], parts[2::2])

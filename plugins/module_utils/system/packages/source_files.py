@@ -16,7 +16,7 @@ from typing import NamedTuple
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...engine.observations import File
-from ...formats.package_sources import apt_sources, index_address, layout_of, mask_ids, rpm_sources
+from ...formats.package_sources import apt_sources, index_address, layout_of, mask_ids, rpm_sources, with_all_enabled
 from ..distribution import Distribution
 from .model import Packages
 from .repository import Repository
@@ -87,10 +87,21 @@ def find_existing(
 ) -> ExistingRepository | None:
     """Return the first file, other than the managed one, that enables the repository."""
     for path, text in _other_sources(host, source, packages.manager):
-        definition = find_definition(path, _with_architecture(text, packages.distribution), repository)
+        definition = find_definition(path, _with_variables(text, packages.distribution), repository)
         if definition:
             return definition
     return None
+
+
+def find_turned_off(host: Host, source: ManagedSource, repository: Repository, packages: Packages) -> str:
+    """Return the path of the site's file that defines the repository, if the site has turned off every definition."""
+    if find_existing(host, source, repository, packages):
+        return ""
+    for path, text in _other_sources(host, source, packages.manager):
+        enabled = with_all_enabled(path, _with_variables(text, packages.distribution))
+        if definition := find_definition(path, enabled, repository):
+            return definition.path
+    return ""
 
 
 def removable_files(host: Host, source: ManagedSource, manager: str, files: Mapping[str, File]) -> Mapping[str, File]:
@@ -133,5 +144,6 @@ def debian_architecture(distribution: Distribution) -> str:
     return DEBIAN_ARCHITECTURES.get(distribution.arch, distribution.arch)
 
 
-def _with_architecture(text: str, distribution: Distribution) -> str:
+def _with_variables(text: str, distribution: Distribution) -> str:
+    text = text.replace("$releasever/", f"{distribution.major}/")
     return text.replace("$(ARCH)", debian_architecture(distribution)).replace("$basearch", distribution.arch)

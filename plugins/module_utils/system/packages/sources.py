@@ -5,6 +5,7 @@
 
 A source is added only if the host's own sources, once refreshed, do not offer the unit's packages. From then on its
 files follow the setting. Its key is written only if it has the pinned fingerprint, and without any other key.
+A repository that the site has defined and turned off is never added, because the site's upgrades would then use it.
 """
 
 from __future__ import annotations
@@ -31,7 +32,15 @@ from .keys import Renewal, download_key, installed_keys, probe_renewal
 from .model import InstallOutcome, Offer, Packages
 from .probe import detect_manager
 from .repository import Repository, keys_in, pinned_key
-from .source_files import PINNED, ExistingRepository, ManagedSource, find_existing, removable_files, render_source
+from .source_files import (
+    PINNED,
+    ExistingRepository,
+    ManagedSource,
+    find_existing,
+    find_turned_off,
+    removable_files,
+    render_source,
+)
 from .transitional import without_transitional
 
 MANAGERS = ("apt", "dnf", "zypper")  # dnf5 has the files of dnf
@@ -60,7 +69,8 @@ class SourceState(NamedTuple):
 
     `repository` is None if the files are not wanted. `key` is the text of its key, which raises on use if the download
     failed. `is_pinned_by_user` means that the fingerprint comes from the setting. `url` is the requested address,
-    whoever defines it.
+    whoever defines it. `turned_off` is the site's file that disables the repository, and `blocks_install` means that no
+    other source offers the packages to install.
     """
 
     source: ManagedSource
@@ -72,6 +82,8 @@ class SourceState(NamedTuple):
     is_pinned_by_user: bool = False
     url: str = ""
     renewal: Renewal = Renewal()
+    turned_off: str = ""
+    blocks_install: bool = False
 
 
 # -- probing
@@ -90,6 +102,12 @@ def probe_source(host: Host, source: ManagedSource, request: Request | None, his
     existing = find_existing(host, source, repository, packages) if repository.url else None
     files = existing_files(host, source.path(packages.manager), source.key_path(packages.manager))
     observed = SourceState(source, files, packages, existing=existing, url=repository.url)
+    if turned_off := repository.url and find_turned_off(host, source, repository, packages):
+        return observed._replace(
+            files=removable_files(host, source, packages.manager, files),
+            turned_off=turned_off,
+            blocks_install=request.installs and not request.is_offered(packages),
+        )
     if existing or (source.path(packages.manager) not in files and request.is_offered(packages)):
         removable = removable_files(host, source, packages.manager, files)
         if removable != files:  # the site's source uses the key
@@ -187,6 +205,8 @@ def _plan_source(
     existing = observed.existing
     if observed.renewal.plan(builder):
         return InstallOutcome(planned=True)
+    if observed.turned_off:
+        return _plan_without_source(builder, observed, history, effects)
     if observed.repository is None and existing is None:
         return InstallOutcome(planned=remove_files(builder, observed.files))
     words = existing.path if existing else f"the {source.title} repository"
@@ -209,6 +229,28 @@ def _plan_source(
     to_refresh = index_source(source, manager, existing, words)._replace(is_indexed=is_indexed)
     refresh(builder, observed.packages, history, to_refresh, changed, effects)
     return InstallOutcome(planned=True)
+
+
+def _plan_without_source(
+    builder: PlanBuilder, observed: SourceState, history: History, effects: tuple[Effect, ...]
+) -> InstallOutcome:
+    """Remove bcd's copy of a repository that the site has turned off. Wait if only that could offer the packages."""
+    source = observed.source
+    cause = f"{source.unit}: The {source.title} repository is turned off in {observed.turned_off}"
+    if not observed.blocks_install:
+        builder.note(f"{cause}, so the host gets no updates from it.")
+    if remove_files(builder, observed.files):
+        return InstallOutcome(planned=True)
+    if not observed.blocks_install:
+        return InstallOutcome()
+    if is_stale(observed.packages, history):
+        refresh(builder, observed.packages, history, effects=effects)
+        return InstallOutcome(planned=True)
+    builder.wait_for_site(
+        f"{cause}, and no other source offers the packages.\nTurn it on for this run. Or delete that definition, and "
+        "bcd adds its own, which your upgrades then use too."
+    )
+    return InstallOutcome(stuck=True)
 
 
 def _refresh_own_sources(

@@ -250,3 +250,38 @@ def test_a_newer_kernel_whose_headers_are_not_offered_fails_but_a_removed_one_do
     promises.second_pass_is_quiet(UNIT, host, settings)
     host.put(f"/lib/modules/{newer}/modules.order", "")
     assert f"Cannot install the headers for {newer}" in promises.converge_unit(UNIT, host, settings).failure.message
+
+
+TURNED_OFF = {
+    "/etc/apt/sources.list.d/cuda.list": f"# deb [signed-by=/k.gpg] {URL}/ /\n",
+    "/etc/apt/sources.list.d/cuda.sources": f"Types: deb\nURIs: {URL}/\nEnabled: no\nSuites: /\n",
+}
+
+
+@pytest.mark.parametrize("path", TURNED_OFF)
+@pytest.mark.parametrize("branch", ["auto", "580"])
+def test_a_bare_host_waits_for_a_source_that_is_turned_off(path, branch):
+    host = DriverMachine("debian", {})
+    host.sites[MIRROR["key"]] = Answer(200, KEY, "OK")
+    host.put(path, TURNED_OFF[path])
+    [wait] = promises.converge_unit(UNIT, host, {**SETTINGS, "branch": branch}).pending
+    assert f"The NVIDIA driver repository is turned off in {path}" in wait.message
+    assert apt_files(host) == {path: TURNED_OFF[path]}
+
+
+def test_the_copy_of_a_source_that_is_turned_off_goes():
+    host = converged()
+    for path, text in TURNED_OFF.items():
+        host.put(path, text)
+    outcome = promises.check_is_truthful(UNIT, lambda: host, SETTINGS)
+    assert outcome.state == "converged"
+    assert "gets no updates from it" in " ".join(outcome.notes)
+    assert apt_files(host) == TURNED_OFF
+    promises.second_pass_is_quiet(UNIT, host, SETTINGS)
+
+
+def test_a_source_is_added_beside_another_address_that_is_turned_off():
+    host = StockHost()
+    host.put("/etc/apt/sources.list", f"# deb {URL}-testing /\n")
+    assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
+    assert host.text(SOURCE)

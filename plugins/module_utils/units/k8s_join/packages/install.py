@@ -71,7 +71,7 @@ def install_missing(builder: PlanBuilder, settings: Settings, observed: Software
         return install_packages(builder, observed.packages, history, request)
     changed = False
     to_refresh = None
-    if settings.repository is not None:
+    if settings.repository is not None or observed.configured.turned_off:
         source = plan_source(builder, observed.configured, history, _install_effects(observed))
         if source.planned:
             builder.add(unknown_step(f"Install {', '.join(observed.lacks)}", REFRESHED))

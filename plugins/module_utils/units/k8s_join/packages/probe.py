@@ -21,7 +21,14 @@ from ....system.kubernetes.model import Settings
 from ....system.packages.keys import Renewal, download_key, installed_keys, probe_renewal
 from ....system.packages.model import Packages, version_key
 from ....system.packages.probe import probe_packages
-from ....system.packages.source_files import ExistingRepository, find_existing, is_key_in_use, removable_files
+from ....system.packages.repository import Repository
+from ....system.packages.source_files import (
+    ExistingRepository,
+    find_existing,
+    find_turned_off,
+    is_key_in_use,
+    removable_files,
+)
 from ....system.packages.sources import Request, SourceState, existing_files, indexed_offers, probe_source
 from .install import REFRESH, is_mirrored, names_to_query
 from .plan import OTHER_RUNTIME_PROGRAMS, PACKAGE_NAMES
@@ -80,6 +87,8 @@ def probe_software(host: Host, settings: Settings | None, history: History, is_m
         observed = observed._replace(tools=_missing_tools(host, settings, observed))
     if not has_repository(distro):
         return observed
+    if settings.repository is None and _is_default_turned_off(host, settings, observed):
+        settings = settings._replace(repository=Repository())  # the same address, which is then not added
     if settings.repository is None and observed.missing:
         return _with_default_repository(host, settings, observed, history)
     if settings.repository is None and _must_move_source(settings, observed, history):
@@ -87,6 +96,15 @@ def probe_software(host: Host, settings: Settings | None, history: History, is_m
     if settings.repository is None and (duplicate := _find_duplicate(host, observed)):
         return observed._replace(moves_source=True, elsewhere=duplicate)
     return observed._replace(configured=_probe_configured(host, settings, observed, history))
+
+
+def _is_default_turned_off(host: Host, settings: Settings, observed: Software) -> bool:
+    """Return whether the site has turned off the default source that this host needs or has."""
+    packages = observed.packages
+    if not (settings.minor and (observed.missing or DEFAULT_SOURCE.path(packages.manager) in observed.files)):
+        return False
+    repository = default_repository(settings.minor, packages.distribution)
+    return bool(find_turned_off(host, DEFAULT_SOURCE, repository, packages))
 
 
 def _find_duplicate(host: Host, observed: Software) -> ExistingRepository | None:

@@ -56,6 +56,20 @@ options:
         version.
       - It replaces an earlier task's O(branch), and a later O(branch) replaces it. The packages then stay locked.
     type: str
+  packager:
+    description:
+      - Whose packages provide the driver. V(ubuntu-server) and V(ubuntu-desktop) are Ubuntu's two series, with and
+        without C(-server) in their names. V(distribution) is either of them, Debian's packages, or AlmaLinux's with its
+        signed module. V(nvidia) is NVIDIA's repository, which O(repository=vendor) then adds even if the distribution
+        offers a driver.
+      - If omitted, a host keeps its packager. A first driver comes from the one with the highest priority in apt, or
+        from NVIDIA if its pinning package is installed. Among equals, Ubuntu gets its server series, and Debian gets
+        NVIDIA's packages.
+      - Another packager is a driver change, even at the same version. Fabric Manager and IMEX change with it.
+      - A host with a GPU is refused if its distribution has no such packages, or if no source offers them.
+    type: str
+    choices: [ubuntu-server, ubuntu-desktop, distribution, nvidia]
+    version_added: 2.0.0
   hold:
     description:
       - If V(true), locks the driver's packages at the installed version, so that a system update cannot replace the
@@ -162,9 +176,9 @@ notes:
     keeps the added source from upgrading it. apt tells sources apart by host name, so if both are on one mirror, only
     bcd updates the driver.
   - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server.
-  - The driver stays with its packager, and with Ubuntu's server or desktop series. If only another one offers the
-    requested driver, the host changes to it with a warning. Leaving NVIDIA's packages requires O(version). In such a
-    change, the old packager's firmware is removed, and dpkg lets the new packages take over shared files.
+  - Without O(packager), a host changes its packager only if another one alone offers the requested driver, and warns.
+    Leaving NVIDIA's packages that way requires O(version). In any change of packager, the old one's firmware is
+    removed, and dpkg lets the new packages take over shared files.
   - A packaged driver without C(nvidia-smi), as C(ubuntu-drivers install --gpgpu) leaves it, gets that at its version.
   - Debian's own packages can have both flavors installed. If the alternative C(nvidia) selects the wrong one, its
     packages are removed. Options in C(/etc/modprobe.d/nvidia-options.conf) do not follow that change; set them for
@@ -193,6 +207,12 @@ EXAMPLES = r"""
     branch: "580"
     repository: vendor
     hold: true
+
+- name: Use NVIDIA's packages, also where the distribution has its own
+  bettercompute.bcd.nvidia_driver:
+    branch: "580"
+    packager: nvidia
+    repository: vendor
 
 - name: Install and lock an exact version
   bettercompute.bcd.nvidia_driver:

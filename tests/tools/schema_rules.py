@@ -111,6 +111,7 @@ SETTINGS: dict[str, dict[str, Schema]] = {
         "holdKernel": {
             "description": "Whether to lock the kernel. By default, only a locked driver with a prebuilt module does.",
         },
+        "packager": {"description": "Whose packages provide the driver. By default, a host keeps its packager."},
         "repository": ref("repository"),
     },
     "fabric-manager": {

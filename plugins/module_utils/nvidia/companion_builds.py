@@ -17,6 +17,11 @@ from .daemon_version import fitting_daemons
 Moves = dict[Wanted, tuple[str, ...]]  # the packages to install, with the names that each replaces
 
 
+def is_ubuntus_build(version: str) -> bool:
+    """Return whether a companion's version is one of Ubuntu's archive, such as 580.95.05-0ubuntu0.24.04.1."""
+    return "ubuntu0." in version
+
+
 def newest_build(
     names: Iterable[str], offered: tuple[Offer, ...], version: str, of_ubuntu: bool = False
 ) -> Wanted | None:
@@ -27,7 +32,7 @@ def newest_build(
     for name in names:
         builds = [offer.version for offer in offered if offer.name == name and upstream(offer.version) == version]
         if builds:
-            return Wanted(name, max(builds, key=lambda it: (of_ubuntu and "ubuntu0." in it, version_key(it))))
+            return Wanted(name, max(builds, key=lambda it: (of_ubuntu and is_ubuntus_build(it), version_key(it))))
     return None
 
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from ..system.distribution import Distribution
 from .package_names import (
@@ -87,9 +87,18 @@ def installed_packager(distribution: Distribution, versions: Mapping[str, str]) 
 
 
 def continuing_sets(
-    distribution: Distribution, versions: Mapping[str, str], branch: str, is_open: bool, kernel: str, signed: bool
+    distribution: Distribution,
+    versions: Mapping[str, str],
+    branch: str,
+    is_open: bool,
+    kernel: str,
+    signed: bool,
+    wanted: Collection[str] = (),
 ) -> tuple[PackageSet, ...]:
-    """Like `driver_sets`, for a host with these packages. The sets that are most like its driver come first."""
+    """Like `driver_sets`, for a host with these packages. The sets that are most like its driver come first.
+
+    Ubuntu's signed desktop set is included only if that packager is installed or among the `wanted`.
+    """
     sets = list(driver_sets(distribution, branch, is_open, kernel, signed))
     stems = set(map(stem_of, versions))
     packager = installed_packager(distribution, versions)
@@ -98,12 +107,13 @@ def continuing_sets(
     if distribution.id == "almalinux" and is_open:
         own = almalinux_set(distribution, branch)
         return (own, *sets) if signed or packager == ALMALINUX else (*sets, own)
+    if UBUNTU_DESKTOP in (packager, *wanted):
+        place = 1 if signed else len(sets)  # 1 follows the server's signed set
+        sets.insert(place, ubuntu_signed_set(UBUNTU_DESKTOP, branch, is_open, kernel))
     if not (packager and distribution.is_ubuntu):
         return tuple(sets)
     is_headless = any(stem.startswith("nvidia-headless") for stem in stems)
     is_full = "nvidia-driver" in stems and not is_headless
-    if packager == UBUNTU_DESKTOP:
-        sets.append(ubuntu_signed_set(UBUNTU_DESKTOP, branch, is_open, kernel))
     if int(branch) < 590 and (packager != UBUNTU_DESKTOP or is_full):
         compute = nvidia_compute_set(branch, is_open, with_tools=not is_full)
         sets.insert(len(sets) if is_headless else 0, compute)

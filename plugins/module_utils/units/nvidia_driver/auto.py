@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import NamedTuple
 
 from ...engine.host import Host
@@ -19,6 +20,7 @@ from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_globs import package_globs
 from ...nvidia.package_names import NVIDIA, archive_advice
+from ...nvidia.packagers import preferred_packagers
 from ...nvidia.signed_modules import dkms_key_steps
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.index import is_fresh, not_offered, refresh
@@ -26,6 +28,7 @@ from ...system.packages.model import Package, Packages, is_driver_version, upstr
 from ...system.packages.probe import probe_packages
 from ...system.packages.transitional import branch_in_name, next_branch
 from .branches import indexed_branches
+from .packager import describe_packagers, source_advice
 from .source import offered_driver, offers_fabric_manager
 from .target import (
     INSTALL_FOLLOW_UP,
@@ -86,7 +89,9 @@ def _module_branches(installed: Mapping[str, Package]) -> dict[str, str]:
     return branches
 
 
-def choose_branch(host: Host, want_open: bool | None, gpus: Sequence[PciGpu], history: History) -> AutoBranch:
+def choose_branch(
+    host: Host, want_open: bool | None, gpus: Sequence[PciGpu], history: History, packagers: tuple[str, ...] = ()
+) -> AutoBranch:
     """Return the branch of a first driver, from the package index as it is. Raise Refused if none can suit the host."""
     if host.is_image:
         raise Refused(
@@ -97,12 +102,16 @@ def choose_branch(host: Host, want_open: bool | None, gpus: Sequence[PciGpu], hi
     packages = probe_packages(host, package_globs(host), UNIT)
     indexed = indexed_branches(host, packages)
     branches = candidate_branches(indexed, supported)
-    chosen = _newest_usable(host, packages, _current_drivers(host, packages, branches, want_open, gpus), history)
+    drivers = partial(_current_drivers, host, packages, want_open, gpus)
+    preferred = () if packagers else preferred_packagers(host.ask, packages.distribution, packages.installed)
+    if preferred and any(drivers(preferred, branches)):
+        packagers = preferred
+    chosen = _newest_usable(host, packages, drivers(packagers, branches), history)
     if chosen is None:
-        return AutoBranch("", _describe_no_branch(packages, supported))
+        return AutoBranch("", _describe_no_branch(packages, supported, packagers))
 
     begun = set(follow_ups(history.follow_ups, BEGUN)).intersection(branches) - {chosen.branch}
-    if unfinished := next(_current_drivers(host, packages, begun, want_open, gpus), None):
+    if unfinished := next(drivers(packagers, begun), None):
         branch = branch_of(unfinished.version)
         return AutoBranch(branch, f"Branch {branch} is chosen, because an earlier run began to install it.")
     if supported.last and supported.last < max(map(int, indexed)):
@@ -130,21 +139,29 @@ def _newest_usable(host: Host, packages: Packages, drivers: Iterable[Choice], hi
     return newest
 
 
-def _describe_no_branch(packages: Packages, supported: BranchRange) -> str:
+def _describe_no_branch(packages: Packages, supported: BranchRange, packagers: tuple[str, ...]) -> str:
     distribution = packages.distribution
     limits = f" It needs {supported.words}." if supported.words else ""
+    fix = f"Set repository to a source that has one. {archive_advice(distribution)}".strip()
+    if packagers:
+        fix = source_advice(distribution, packagers)
     return (
-        f"No repository on this host ({distribution.words}) provides a current driver branch for its GPUs.{limits} Set "
-        f"repository to a source that has one. {archive_advice(distribution)}"
-    ).strip()
+        f"No repository on this host ({distribution.words}) provides a current driver branch"
+        f"{describe_packagers(packagers)} for its GPUs.{limits} {fix}"
+    )
 
 
 def _current_drivers(
-    host: Host, packages: Packages, branches: Iterable[str], want_open: bool | None, gpus: Sequence[PciGpu]
+    host: Host,
+    packages: Packages,
+    want_open: bool | None,
+    gpus: Sequence[PciGpu],
+    packagers: tuple[str, ...],
+    branches: Iterable[str],
 ) -> Iterator[Choice]:
     """Yield the driver of each branch, the newest first. Ubuntu still lists the first build of a retired branch."""
     for branch in sorted(branches, key=int, reverse=True):
-        target = Target(branch, flavour_for(int(branch), want_open, gpus).name)
+        target = Target(branch, flavour_for(int(branch), want_open, gpus).name, packagers=packagers)
         choice = offered_driver(host, packages, target, "", {}, signed=_needs_signed_module(host))
         if choice and (choice.set.packager == NVIDIA or not next_branch(host.ask, choice.set.driver[:1])):
             yield choice

@@ -28,15 +28,17 @@ def indexed_branches(host: Host | History, packages: Packages) -> set[str]:
     return branches
 
 
-def installable_branches(packages: Packages, history: History, kernel: str) -> list[str]:
-    """Return the branches that have a whole driver of either flavour, the oldest first. They share one query."""
+def installable_branches(
+    packages: Packages, history: History, kernel: str, packagers: tuple[str, ...] = ()
+) -> list[str]:
+    """Return the branches with a whole driver of either flavour, from the `packagers` or any, the oldest first."""
 
     def sets_of(branch: str) -> tuple[PackageSet, ...]:
         flavours = (driver_sets(packages.distribution, branch, is_open, kernel, False) for is_open in (True, False))
-        return tuple(chain(*flavours))
+        return tuple(it for it in chain(*flavours) if not packagers or it.packager in packagers)
 
     sets = {branch: sets_of(branch) for branch in sorted(indexed_branches(history, packages), key=int)}
-    if not sets:
+    if not any(sets.values()):
         return []
     offered = offers(packages, history, candidate_names(tuple(chain(*sets.values()))))
     return [branch for branch in sets if choose(sets[branch], offered, packages, branch)]

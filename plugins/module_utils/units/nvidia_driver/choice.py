@@ -25,6 +25,7 @@ from ...nvidia.package_choice import (
 )
 from ...nvidia.package_lineage import continuing_sets, installed_packager
 from ...nvidia.package_names import PackageSet, archive_advice
+from ...nvidia.packagers import preferred_packagers
 from ...nvidia.retired_branch import describe_retirement
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers
@@ -36,6 +37,7 @@ from .branches import installable_branches
 from .companions import Companions
 from .foreign import Foreign
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
+from .packager import describe_packagers, source_advice
 from .successors import loses_metapackage, versions_before_change
 from .target import ModuleFile, Target, branch_of
 
@@ -130,7 +132,8 @@ def _describe_no_choice(target: Target, installation: Installation, history: His
             f"{describe_retirement(target.branch, successor)} Use branch {successor}, or set repository to a source "
             f"that still has branch {target.branch}."
         )
-    problem = f"No repository on this host ({packages.distribution.words}) provides driver {target.description}."
+    driver = f"driver {target.description}{describe_packagers(target.packagers)}"
+    problem = f"No repository on this host ({packages.distribution.words}) provides {driver}."
     if has_branch:
         versions = offered_versions(sets, offered, target.branch)
         return f"{problem} Available versions: {', '.join(versions[-4:])}. {CHOOSE_ANOTHER}"
@@ -149,7 +152,11 @@ def _offers_other_flavour(target: Target, installation: Installation, history: H
 def _advise_branches(target: Target, installation: Installation, history: History) -> str:
     """Name the branches that the host can have instead of the target's, or else say how to get a source."""
     packages = installation.packages
-    branches = [it for it in installable_branches(packages, history, installation.release) if it != target.branch]
+    installable = installable_branches(packages, history, installation.release, target.packagers)
+    branches = [it for it in installable if it != target.branch]
+    if target.packagers:
+        available = f"Available branches: {', '.join(branches)}." if branches else ""
+        return join_texts(available, source_advice(packages.distribution, target.packagers))
     components = archive_advice(packages.distribution)
     if not branches:
         return join_texts("Set repository to a source that provides it, or add one to the host's image.", components)
@@ -325,16 +332,21 @@ def _offered_sets(
 ) -> tuple[tuple[PackageSet, ...], tuple[Offer, ...]]:
     """Return the target's package sets for a kernel, and what the index offers of them.
 
-    Other packagers' sets count only if the installed driver's packager, or a rollback's, does not offer the target.
+    Only the named packagers' sets count. If none is named, the packager is a rollback's, or the installed driver's,
+    or the one that apt prefers. Other sets then count only if that one does not offer the target.
     """
     packages = installation.packages
     is_open = target.flavour == OPEN
     before = versions_before_change(packages, history)
-    sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, installation.signed)
+    distribution = packages.distribution
+    packager = installation.rollback_packager or installed_packager(distribution, before)
+    wanted = target.packagers or ((packager,) if packager else preferred_packagers(history.ask, distribution, before))
+    sets = continuing_sets(distribution, before, target.branch, is_open, kernel, installation.signed, wanted)
+    if target.packagers:
+        sets = tuple(package_set for package_set in sets if package_set.packager in wanted)
     names = candidate_names(sets, kernel_images(packages))
-    offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
-    packager = installation.rollback_packager or installed_packager(packages.distribution, before)
-    own = tuple(package_set for package_set in sets if package_set.packager == packager)
+    offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets)) if sets else ()
+    own = tuple(package_set for package_set in sets if package_set.packager in ((packager,) if packager else wanted))
     if choose(_without_modules(own), offered, packages, target.branch, target.version):
         return own, offered
     return sets, offered

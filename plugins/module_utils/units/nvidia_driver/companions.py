@@ -18,7 +18,15 @@ from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER as FABRIC_UNIT
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.companion_builds import Moves, describe_offers, due_moves, moves_to, newest_build, nvlsm_upgrade
+from ...nvidia.companion_builds import (
+    Moves,
+    describe_offers,
+    due_moves,
+    is_ubuntus_build,
+    moves_to,
+    newest_build,
+    nvlsm_upgrade,
+)
 from ...nvidia.companions import (
     COMPANIONS,
     FABRIC,
@@ -53,7 +61,8 @@ class Companions(NamedTuple):
 
     `needed` has the services without which the host's jobs cannot run. `leaves_fabric` means that Fabric Manager
     and what goes with it are left to the fabric-manager unit, after the reboot. `only_downloads` means that the
-    driver's transaction will not run, so it can include dnf's renames.
+    driver's transaction will not run, so it can include dnf's renames. With `changes_packager`, an installed name has
+    no precedence over the new packager's.
     """
 
     packages: Packages | None = None
@@ -61,6 +70,7 @@ class Companions(NamedTuple):
     needed: frozenset[str] = frozenset()
     leaves_fabric: bool = False
     only_downloads: bool = False
+    changes_packager: bool = False
 
 
 def probe_companions(host: Host) -> Companions:
@@ -80,6 +90,17 @@ def has_stray_service(installed: Mapping[str, Package], version: str) -> bool:
     return any(companion.service for companion in left_behind(installed, version))
 
 
+def moving_companions(observed: Companions, choice: Choice) -> tuple[Companion, ...]:
+    """Return the installed companions that have another version than the chosen driver, or its old packager's build."""
+    if observed.packages is None:
+        return ()
+    behind = left_behind(observed.packages.installed, choice.version)
+    if not choice.changes_packager:
+        return behind
+    of_ubuntu = is_of_ubuntu(choice.set.driver)
+    return tuple(it for it in COMPANIONS if it in behind or not _keeps_packager(it, observed.packages, of_ubuntu))
+
+
 def with_companions(
     builder: PlanBuilder, choice: Choice, observed: Companions, history: History, refreshed: str
 ) -> Choice | None:
@@ -88,7 +109,8 @@ def with_companions(
     if packages is None:
         return choice
     of_ubuntu = is_of_ubuntu(choice.set.driver)
-    behind = left_behind(packages.installed, choice.version)
+    behind = moving_companions(observed, choice)
+    observed = observed._replace(changes_packager=choice.changes_packager)
     moves, is_complete = _find_moves(builder, observed, history, behind, choice.version, of_ubuntu, refreshed)
     if not is_complete:
         return None
@@ -161,7 +183,7 @@ def catch_up(
         if not moves or (with_driver and _without_swaps(packages, moves)):
             return False
         request = _next_request(packages, moves)._replace(
-            disruption=_disruption(observed, behind), schedules=service_follow_ups(observed, history, version, behind)
+            disruption=_disruption(observed, behind), schedules=service_follow_ups(observed, history, behind)
         )
         if install_packages(builder, packages, history, request).planned:  # only check mode passes the barrier
             builder.add(unknown_step("Restore the services", "their packages' scripts have run"))
@@ -245,11 +267,15 @@ def _find_moves(
         return {}, True
     names = [name for companion in behind for name in companion.names(version, of_ubuntu)]
     offered = offers(packages, history, (*names, NVLSM))
+    if not of_ubuntu:  # Ubuntu's Fabric Manager depends on its server series
+        offered = tuple(
+            it for it in offered if not (it.name.startswith(FABRIC_MANAGER) and is_ubuntus_build(it.version))
+        )
     moves: Moves = {}
     is_complete = True
     for companion in behind:
         candidates = companion.names(version, of_ubuntu)
-        if not companion.is_split(version):
+        if not companion.is_split(version) and not observed.changes_packager:
             candidates = tuple(sorted(candidates, key=lambda name: name not in packages.installed))
         own = moves_to(companion, newest_build(candidates, offered, version, of_ubuntu), packages, history, offered)
         if own:
@@ -267,6 +293,10 @@ def _find_moves(
     return moves, is_complete
 
 
+def _keeps_packager(companion: Companion, packages: Packages, of_ubuntu: bool) -> bool:
+    return all(is_ubuntus_build(package.version) == of_ubuntu for package in companion.installed(packages.installed))
+
+
 def _describe_gap(companion: Companion, packages: Packages, offered: tuple[Offer, ...], version: str) -> str:
     installed = ", ".join(f"{package.name} {package.version}" for package in companion.installed(packages.installed))
     available = describe_offers(companion, offered, version, packages.manager)
@@ -276,16 +306,12 @@ def _describe_gap(companion: Companion, packages: Packages, offered: tuple[Offer
     )
 
 
-def service_follow_ups(
-    observed: Companions, history: History, version: str, behind: tuple[Companion, ...] = COMPANIONS
-) -> tuple[str, ...]:
-    """Return the follow-ups that undo what the packages' scripts may do to the services when they move to a version."""
-    if observed.packages is None:
-        return ()
+def service_follow_ups(observed: Companions, history: History, moving: tuple[Companion, ...]) -> tuple[str, ...]:
+    """Return the follow-ups that undo what the packages' scripts may do to the services of these companions."""
     names = []
-    for companion in left_behind(observed.packages.installed, version):
+    for companion in moving:
         name = companion.service
-        if not name or companion not in behind or observed.services[name].is_masked:
+        if not name or observed.services[name].is_masked:
             continue
         service = observed.services[name]
         is_started_later = companion is FABRIC and _is_left_to_fabric_unit(observed, history)

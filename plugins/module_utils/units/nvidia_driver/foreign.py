@@ -108,7 +108,7 @@ def describe_ignored(foreign: Foreign, settings: Settings) -> list[str]:
 
 
 def unmet_settings(foreign: Foreign, settings: Settings) -> list[Pending]:
-    """Return a wait for missing components, and for locks on another packager's rpms, which an update still moves."""
+    """Return a wait for `packager`, for missing components, and for locks on rpms that an update still moves."""
     messages = []
     locks = [name for name, value in (("hold", settings.hold), ("holdKernel", settings.hold_kernel)) if value]
     if foreign.is_repackaged and locks:
@@ -116,6 +116,11 @@ def unmet_settings(foreign: Foreign, settings: Settings) -> list[Pending]:
         messages.append(
             f"bcd cannot set the locks for {listed}. {foreign.origin}\nRemove {listed} for this host, and lock its "
             "packages with dnf versionlock."
+        )
+    if settings.packager:
+        messages.append(
+            f"bcd cannot change the packager to {settings.packager}. {foreign.origin}\nRemove packager for this host. "
+            f"{foreign.replacing}"
         )
     if missing := [name for name in settings.components or () if name not in foreign.components]:
         messages.append(

@@ -44,7 +44,7 @@ from ...system.packages.locks import INSTALLED, existing_locks, managed_locks
 from ...system.packages.model import InstallOutcome, Package, Packages, Wanted, upstream, version_key
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
-from .companions import service_follow_ups, with_companions, with_removed_companions
+from .companions import moving_companions, service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
 from .successors import describe_losses, removal_advice, versions_before_change, with_successors
@@ -105,7 +105,7 @@ def plan_install(
         schedules=(
             INSTALL_FOLLOW_UP,
             *choice.follow_ups,
-            *service_follow_ups(installation.companions, history, choice.version),
+            *service_follow_ups(installation.companions, history, moving_companions(installation.companions, choice)),
         ),
         completes=(INSTALL_FOLLOW_UP, *choice.follow_ups),
         barrier=True,
@@ -143,7 +143,7 @@ def _continue_installation(
         gap = f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it."
         warnings.append(f"{gap} The host keeps DKMS for later drivers, also in a rollback.")
     changes_packager = old not in ("", choice.set.packager)
-    if changes_packager and choice.set.packager != installation.rollback_packager:
+    if changes_packager and choice.set.packager not in (installation.rollback_packager, *target.packagers):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
         warnings.append(f"{gap} It changes to {choice.set.packager}.")
         if old == NVIDIA and not target.version:
@@ -167,6 +167,8 @@ def _continue_installation(
     added = (want for want in components if want.name not in dict(choice.unlocked))
     choice = choice._replace(unlocked=(*choice.unlocked, *added), warning=" ".join(warnings))
     choice = choice._replace(changes_packager=changes_packager)
+    if changes_packager and target.packagers and NVIDIA not in target.packagers:
+        return choice  # without NVIDIA's pin, which would make apt return to its packages
     return with_pin(choice, bool(target.version), packages, history)
 
 

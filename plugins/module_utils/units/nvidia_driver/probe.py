@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from ...engine.host import Host
 from ...engine.plan import History, follow_ups
@@ -20,6 +20,7 @@ from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, u
 from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
+from ...nvidia.packagers import present_packager
 from ...nvidia.pci import BUS, gpus, has_taken_all
 from ...nvidia.retired_branch import probe_branch
 from ...nvidia.signed_modules import dkms_key_steps, signature_problem
@@ -31,7 +32,16 @@ from ...system.kernel.secure_boot import signature_requirement
 from ...system.maintenance.rollout_record import ROLLING_BACK, read_record
 from ...system.packages.dnf import VERSIONLOCK_LIST
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
-from ...system.packages.model import Packages, dpkg_query, newest, parse_dpkg, parse_rpm, rpm_query
+from ...system.packages.model import (
+    Package,
+    Packages,
+    dpkg_query,
+    is_driver_version,
+    newest,
+    parse_dpkg,
+    parse_rpm,
+    rpm_query,
+)
 from ...system.packages.probe import probe_packages, query_database
 from ...system.packages.sources import Request, probe_source
 from ...system.systemd.model import ADMIN_UNIT_DIR
@@ -49,6 +59,7 @@ from .disabled_modules import describe_disabled
 from .foreign import foreign_driver, lacks_known_module
 from .headers import Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
+from .packager import require_packagers
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -68,6 +79,7 @@ from .upkeep import (
 )
 
 MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
+PACKAGER_GLOBS = ("nvidia-kernel-*", "libnvidia-compute*")  # with those, they show whose the driver is
 BMC_VENDORS = ("0x1a03", "0x102b", "0x19e5")  # ASPEED, Matrox and Huawei
 FRAMEBUFFER = "/sys/class/graphics/fb0"
 
@@ -108,7 +120,8 @@ def _with_source_and_kernels(host: Host, settings: Settings, observed: State, hi
     known = installation.packages.installed if installation else observed.packages
     if packages := _probe_kernel_lock(host, settings, known, history, has_driver=observed.library is not None):
         observed = observed._replace(kernel_lock=packages, kernel_check=probe_last_check(host, packages, NVIDIA_DRIVER))
-    return _with_source(host, observed, request, history)
+    is_new = settings.packager != history.applied.get(NVIDIA_DRIVER, {}).get("packager", "")
+    return _with_source(host, observed, request, history, may_change_packager=is_new)
 
 
 def _probe_kernel_lock(
@@ -152,9 +165,12 @@ def _needs_dkms_from_epel(host: Host, distro: Distribution) -> bool:
     return distro.family == "rhel" and distro.id != "amzn" and not host.which("dkms")
 
 
-def _with_source(host: Host, observed: State, request: Request | None, history: History) -> State:
+def _with_source(
+    host: Host, observed: State, request: Request | None, history: History, *, may_change_packager: bool = False
+) -> State:
     source = probe_source(host, SOURCE, request, history)
-    pin = probe_pin(host, source, observed.library, may_differ=not is_loaded(observed.loaded, observed.on_disk))
+    may_differ = may_change_packager or not is_loaded(observed.loaded, observed.on_disk)
+    pin = probe_pin(host, source, observed.library, may_differ=may_differ)
     return observed._replace(source=source, pin=pin)
 
 
@@ -169,6 +185,8 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
             observed = observed._replace(loaded=loaded_driver(host))
         if settings and has_nothing_to_do(observed):
             return observed
+        if settings and settings.packager:
+            observed = observed._replace(packagers=require_packagers(distribution(host), settings.packager))
         observed = observed._replace(library=library_version(host))
         if settings is None:
             observed = observed._replace(
@@ -205,7 +223,9 @@ def _with_auto_branch(host: Host, settings: Settings | None, observed: State, hi
     if isinstance(host, PredictedHost):
         host = host.without_steps()
     kept = keep_driver(host, loaded_driver(host), read_module_file(host), library_version(host))
-    return observed._replace(auto=kept or choose_branch(host, settings.open, host_gpus(observed.gpus), history))
+    return observed._replace(
+        auto=kept or choose_branch(host, settings.open, host_gpus(observed.gpus), history, observed.packagers)
+    )
 
 
 def _with_packaged_flavour(host: Host, settings: Settings, observed: State) -> State:
@@ -254,7 +274,9 @@ def _may_be_foreign(host: Host, settings: Settings, observed: State) -> bool:
     distro = distribution(host)
     if lacks_known_module(distro, observed.packages):
         return True
-    return bool(settings.allow_new_kernel) and distro.is_known and host.exists(UNINSTALLER)
+    if settings.packager and not any(is_driver_version(package.version) for package in observed.packages.values()):
+        return distro.is_known
+    return bool(settings.allow_new_kernel or settings.packager) and distro.is_known and host.exists(UNINSTALLER)
 
 
 def with_installation(host: Host, observed: State, installed: bool, history: History) -> State:
@@ -405,6 +427,8 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
     query, parse = (dpkg_query, parse_dpkg) if distro.family == "debian" else (rpm_query, parse_rpm)
     components = component_packages(distro, target.components)
     globs = (*companion_globs(host), *(f"{stem_of(name)}*" for name in components))
+    if target.packagers:
+        globs += PACKAGER_GLOBS
     rows = parse(query_database(host, query((*names, *globs, *MODULE_GLOBS, *kernel_globs(host)))))
     packages = newest(rows)
     has_smi = bool(host.which("nvidia-smi"))
@@ -415,7 +439,13 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
         packages=packages,
         mismatched_packages=mismatched_packages(sets, rows, version),
         missing_components=missing,
+        other_packager=_other_packager(distro, target, packages),
     )
+
+
+def _other_packager(distro: Distribution, target: Target, installed: Mapping[str, Package]) -> str:
+    packager = present_packager(distro, {name: package.version for name, package in installed.items()})
+    return packager if target.packagers and packager not in target.packagers else ""
 
 
 def _read_installation(host: Host, unit: str, observed: State, history: History) -> Installation:

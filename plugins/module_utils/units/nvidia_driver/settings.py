@@ -13,6 +13,7 @@ from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
 from ...formats.coercion import to_text
 from ...nvidia.package_names import COMPONENTS
+from ...nvidia.packagers import VALUES as PACKAGERS
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...system.packages.repository import Repository, check_repository
 from .target import FULL_VERSION, branch_of
@@ -36,6 +37,7 @@ FIELDS = (
     REPOSITORY,
     Field("allowNewKernel", "allow_new_kernel", (bool,)),
     Field("components", "components", (list,), choices=tuple(COMPONENTS)),
+    Field("packager", "packager", (str,), choices=PACKAGERS),
 )
 
 
@@ -47,6 +49,7 @@ class Settings(NamedTuple):
     If `hold` is None, existing package locks stay as they are. If `allow_new_kernel` is None, only the headers
     of `hold` or of a first installation may bring a kernel. If `components` is None, a desktop gets `display`.
     If `hold_kernel` is None, only the kernel of a locked driver with a prebuilt module is locked.
+    An empty `packager` keeps the host's.
     """
 
     branch: str
@@ -58,6 +61,7 @@ class Settings(NamedTuple):
     persistence_mode: bool | None = None
     components: tuple[str, ...] | None = None
     hold_kernel: bool | None = None
+    packager: str = ""
 
 
 def check(given: dict[str, Any]) -> Settings:
@@ -90,7 +94,14 @@ def check(given: dict[str, Any]) -> Settings:
         persistence_mode=wire.get("persistenceMode"),
         components=_check_components(wire["components"]) if "components" in wire else None,
         hold_kernel=wire.get("holdKernel"),
+        packager=_check_packager(wire["packager"]) if "packager" in wire else "",
     )
+
+
+def _check_packager(name: str) -> str:
+    if name not in PACKAGERS:
+        raise Refused(f"{UNIT}: Unknown packager {name!r}. Use one of {', '.join(PACKAGERS)}.")
+    return name
 
 
 def _check_components(names: list[Any]) -> tuple[str, ...]:

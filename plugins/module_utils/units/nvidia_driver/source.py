@@ -56,6 +56,8 @@ def source_request(
 
     def is_offered(packages: Packages) -> bool:
         if driver is None:
+            if not setting.url and _lacks_distributions_driver(host, packages, target):
+                return True  # NVIDIA's repository would not help
             return bool(target.branch) and _offers_new_driver(host, packages, target, companions, history)
         # Ubuntu's archive drops old branches, which is no reason to move an installed driver to NVIDIA's packages.
         stays = packages.distribution.is_ubuntu and not setting.url
@@ -64,6 +66,12 @@ def source_request(
         return _offers_companions(host, packages, driver, companions, _managed_board(host, history))
 
     return Request(setting, driver_repository, is_offered, installs=driver is None)
+
+
+def _lacks_distributions_driver(host: Host, packages: Packages, target: Target) -> bool:
+    if not target.packagers or NVIDIA in target.packagers:
+        return False
+    return not target.branch or offered_driver(host, packages, target, target.version, {}) is None
 
 
 def _offers_new_driver(
@@ -114,9 +122,13 @@ def offered_driver(
     """Return the driver of the target's branch that the index would install over the packages `before`, or None."""
     is_open = target.flavour == OPEN
     kernel = running_release(host)
-    sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, signed)
-    if installed_packager(packages.distribution, before) == NVIDIA:
-        sets = tuple(package_set for package_set in sets if package_set.packager == NVIDIA)
+    packagers = target.packagers
+    if not packagers and installed_packager(packages.distribution, before) == NVIDIA:
+        packagers = (NVIDIA,)
+    sets = continuing_sets(packages.distribution, before, target.branch, is_open, kernel, signed, packagers)
+    sets = tuple(package_set for package_set in sets if not packagers or package_set.packager in packagers)
+    if not sets:
+        return None
     streams = any(package_set.stream for package_set in sets)
     offered = indexed_offers(host, packages.manager, candidate_names(sets), every=streams)
     return choose(sets, offered, packages, target.branch, version)

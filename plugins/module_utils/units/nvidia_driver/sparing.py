@@ -17,6 +17,7 @@ from .reload import DriverUsage, blocking_tenants, blocking_users
 from .settings import Settings
 from .state import State
 from .switch import NEW_KERNEL, REBOOTED
+from .target import INSTALL_FOLLOW_UP
 
 MONITORS = programs_of(*Role) | {"nvtop", "nvitop", "gpustat", "btop"}
 ROLL_OUT = ", or set the driver in the inventory and run the playbook bettercompute.bcd.rollout"
@@ -37,7 +38,9 @@ class SpareDriver(Hook):
 
     def revise_plan(self, plan: Plan) -> Plan:
         observed = self._observed
-        if observed is None or not _driver_works(observed) or not any(map(_needs_reboot, plan.steps)):
+        if observed is None or not _driver_works(observed):
+            return plan
+        if not (any(map(_needs_reboot, plan.steps)) or _changes_packager_in_use(plan, observed)):
             return plan
         return self._spare(plan, observed.library, observed.usage or DriverUsage())
 
@@ -46,6 +49,9 @@ class SpareDriver(Hook):
 
     def _wait(self, plan: Plan, version: str | None, usage: DriverUsage, users: str, advice: str) -> Plan:
         message = f"{NVIDIA_DRIVER}: Driver {version} stays, because a change would break it until a reboot."
+        if self._observed and self._observed.other_packager:
+            kept = self._observed.other_packager
+            message = f"{NVIDIA_DRIVER}: Driver {version} keeps {kept}, because a change would replace files in use."
         if users:
             message += f"\nBlocked by: {users}."
         wait = Pending(self._reason, f"{message}\n{advice}", drainable=is_drainable((), usage.tenants))
@@ -75,6 +81,12 @@ def _is_workload(tenant: Tenant) -> bool:
 
 def _driver_works(observed: State) -> bool:
     return observed.loaded is not None and observed.loaded.version == observed.library
+
+
+def _changes_packager_in_use(plan: Plan, observed: State) -> bool:
+    """Return whether the plan replaces the packages of a busy driver, even if its version stays."""
+    installs = any(INSTALL_FOLLOW_UP in step.schedules for step in plan.steps)
+    return bool(observed.other_packager and installs and observed.usage and blocking_tenants(observed.usage))
 
 
 def _needs_reboot(step: Step) -> bool:

@@ -67,6 +67,8 @@ class State(NamedTuple):
     image_kernel: str = ""  # in an image, the release that gets the driver
     auto: AutoBranch | None = None  # only for `branch: auto`
     packaged_flavour: str = ""  # of the installed packages; read only if the running kernel has no module
+    packagers: tuple[str, ...] = ()  # those that the setting `packager` allows
+    other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
 
     @property
     def foreign(self) -> Foreign | None:
@@ -85,7 +87,9 @@ def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, .
     hold = bool(settings.version or settings.hold) and not (observed.foreign and observed.foreign.is_repackaged)
     allow_new_kernel = bool(settings.allow_new_kernel)
     components = ("display", "graphics") if observed.drives_desktop else settings.components or ()
-    target = Target(branch, flavour.name, settings.version, hold, allow_new_kernel, components)
+    target = Target(
+        branch, flavour.name, settings.version, hold, allow_new_kernel, components, packagers=observed.packagers
+    )
     notes = [
         f"The host's driver {target.description} does not support GPU {describe_pci_gpu(gpu)}. If you need that GPU, "
         "set branch to one that does."
@@ -131,4 +135,5 @@ def is_on_disk(target: Target, on_disk: ModuleFile | None, library: str | None) 
 
 def is_installed(target: Target, observed: State) -> bool:
     """Return whether the module file, the library and the packages belong to the same, requested driver."""
-    return is_on_disk(target, observed.on_disk, observed.library) and not observed.mismatched_packages
+    has_other_packages = observed.mismatched_packages or observed.other_packager
+    return is_on_disk(target, observed.on_disk, observed.library) and not has_other_packages

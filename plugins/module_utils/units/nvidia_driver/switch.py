@@ -25,6 +25,7 @@ from .companions import GROUP as COMPANIONS_GROUP
 from .companions import SERVICES as COMPANION_SERVICES
 from .companions import Companions, catch_up, restore_enablement
 from .foreign import describe_refusal
+from .packager import describe_packagers
 from .packages import InstallImpact, build_module, plan_holds, plan_install, report_mismatch
 from .reload import (
     DriverUsage,
@@ -108,12 +109,12 @@ def _wait_if_held(builder: PlanBuilder, target: Target, observed: State, history
     usage = observed.usage
     action = Action.ROLL_OUT_DRIVER if usage.is_in_rollout else Action.INSTALL_DRIVER
     tenants = blockers(usage.tenants, action, waivers=usage.waivers)
-    if _replaces_running_companion(target, _companions(observed, history)):  # also in a transaction of its own
+    if _replaces_running_companion(target, observed, history):  # also in a transaction of its own
         tenants += blockers(usage.tenants, Action.STOP_FABRIC_MANAGER, waivers=usage.waivers)
     users = describe(tenants)
     if not users:
         return False
-    change = f"Driver {target.description} will be installed"
+    change = f"Driver {target.description}{describe_packagers(target.packagers)} will be installed"
     if observed.library and observed.library != observed.loaded.version:
         change = f"The libraries are {observed.library} already. Driver {target.description} will be completed"
     message = f"{UNIT}: {change} once the GPUs are free.\nBlocked by: {users}."
@@ -132,7 +133,8 @@ def _companions(observed: State, history: History) -> Companions:
     return observed.companions._replace(leaves_fabric=is_managed and is_used and not is_tied)
 
 
-def _replaces_running_companion(target: Target, companions: Companions) -> bool:
+def _replaces_running_companion(target: Target, observed: State, history: History) -> bool:
+    companions = _companions(observed, history)
     packages = companions.packages
     services = companions.services
     for companion in COMPANIONS:
@@ -140,7 +142,7 @@ def _replaces_running_companion(target: Target, companions: Companions) -> bool:
             continue
         if packages and companion.service in services and services[companion.service].runs:
             versions = [upstream(package.version) for package in companion.versioned(packages.installed)]
-            if not all(target.accepts(version, target.flavour) for version in versions):
+            if observed.other_packager or not all(target.accepts(version, target.flavour) for version in versions):
                 return True
     return False
 
@@ -218,7 +220,9 @@ def _predict_impact(
     if new_kernel:
         return InstallImpact(driver_effects(observed.gpus, NEW_KERNEL, loads=False), disruption)
     if observed.loaded == Loaded(version, target.flavour):
-        return InstallImpact(driver_effects(observed.gpus, INSTALLED, loads=False))
+        return InstallImpact(
+            driver_effects(observed.gpus, INSTALLED, loads=False), "gpu" if observed.other_packager else "none"
+        )
     if _load_blocker(target, observed, history, installs=True):
         return InstallImpact(driver_effects(observed.gpus, REBOOTED, loads=False), disruption)
     return InstallImpact(driver_effects(observed.gpus, LOADED, loads=True), disruption)

@@ -49,6 +49,7 @@ class Target(NamedTuple):
     components: tuple[str, ...] = ()
     is_default_flavour: bool = False  # `open` is omitted
     is_update: bool = False  # the newest release is wanted, although another is installed
+    packagers: tuple[str, ...] = ()  # those that the setting `packager` allows; empty if it is omitted
 
     @property
     def request(self) -> str:

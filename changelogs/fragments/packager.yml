@@ -1,0 +1,11 @@
+---
+minor_changes:
+  - >-
+    nvidia-driver unit - the new setting ``packager`` selects ``ubuntu-server``, ``ubuntu-desktop``, ``distribution`` or
+    ``nvidia``. Changing it is a driver change, with its rollout and rollback. ``adopt`` and ``state=gathered`` write it
+    where the distribution has a choice.
+breaking_changes:
+  - >-
+    nvidia-driver unit - a bare Ubuntu host that prefers NVIDIA's repository, as with ``cuda-keyring``, gets NVIDIA's
+    packages, so that installing ``nvlink5`` no longer removes the driver. For Ubuntu's packages and their signed
+    modules, set ``packager: ubuntu-server``.

@@ -17,6 +17,7 @@ from ansible.plugins.action import ActionBase
 from ..module_utils.app.diagnostics.owners import is_sick
 from ..plugin_utils.play_hosts import included_hosts
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
+from ..plugin_utils.report.driver_branches import mixed_branch_lines
 from ..plugin_utils.report.files import ReportWriteError, write_report
 from ..plugin_utils.report.messages import host_lines
 from ..plugin_utils.report.patching_text import patching_lines
@@ -73,6 +74,8 @@ class ActionModule(ActionBase):
             text = [*lines, *_describe_plans(results, devices, bool(self._task.become))]
         else:
             text = [*lines, *removals]
+        if params["source"] == STATUS:
+            text = [*text, *mixed_branch_lines(document["hosts"])]
         return {
             "changed": False,
             "page": page,

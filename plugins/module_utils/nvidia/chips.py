@@ -46,6 +46,7 @@ class PciGpu(NamedTuple):
     address: str
     device: int
     driver: str = ""
+    has_outputs: bool = False  # it is a VGA controller, which most data-center GPUs are not
 
     @property
     def is_on_vfio(self) -> bool:

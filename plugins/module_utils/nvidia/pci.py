@@ -21,6 +21,7 @@ NVIDIA = "0x10de"
 MELLANOX = "0x15b3"
 
 DISPLAY = "0x03"  # the base class of display and 3D controllers; NVSwitches are bridges, a GPU's sound is multimedia
+VGA = "0x0300"
 BRIDGE = "0x0680"  # the class of NVSwitches
 NETWORK = "0x02"  # the base class of network and InfiniBand controllers
 MANAGEMENT_MARK = "SW_MNG"  # marks the management devices of NVLink 5 switches in their vital product data
@@ -29,9 +30,13 @@ MANAGEMENT_MARK = "SW_MNG"  # marks the management devices of NVLink 5 switches 
 def gpus(host: Host) -> tuple[PciGpu, ...]:
     """Return NVIDIA's display and 3D controllers, sorted by address. Raise StepFailed for an invalid device id."""
     return tuple(
-        PciGpu(address, _parse_device_id(device, f"{BUS}/{address}/device"), driver)
+        PciGpu(address, _parse_device_id(device, f"{BUS}/{address}/device"), driver, _is_vga(host, address))
         for address, device, driver in list_display_devices(host)
     )
+
+
+def _is_vga(host: Host, address: str) -> bool:
+    return (host.read(f"{BUS}/{address}/class") or "").startswith(VGA)
 
 
 def has_taken_all(host: Host) -> bool:

@@ -38,7 +38,8 @@ from tests.tarball import install_tarball
 README = commands("README", "ansible-playbook")
 FOR_V100 = Driver("580.105.08", PROPRIETARY)
 OLDER, OLDER_UPDATE = Driver("570.172.08", OPEN), Driver("570.195.03", OPEN)
-OFFERED = (OLDER, FOR_V100, FOR_V100._replace(flavour=OPEN), DRIVER, NEXT_BRANCH)
+LONG_TERM = Driver("620.70.06", OPEN)  # no offered branch is supported for longer, so `auto` takes it on any date
+OFFERED = (OLDER, FOR_V100, FOR_V100._replace(flavour=OPEN), DRIVER, NEXT_BRANCH, LONG_TERM)
 GPUS = {"gpu-01": H100, "v100": V100, "serving": H100, "web": None}
 TAG_IMAGE = f"[Service]\nExecStartPost=docker tag {IMAGE} ubuntu\n"
 IDLE = ("--network=none", "--restart=unless-stopped", "ubuntu", "sh", "-c", "trap exit TERM; while :; do sleep 1; done")
@@ -119,7 +120,7 @@ def test_the_readme_sets_up_bare_hosts_and_restarts_only_what_it_has_named(group
     assert "serving would: 1. container-toolkit: Restart docker" in group.run(plan)
     group.run(converge, rc=2)
     assert boot_id(h100) != first_boot
-    assert_works(h100, NEXT_BRANCH)
+    assert_works(h100, LONG_TERM)
     assert_works(v100, FOR_V100)
     assert starts(serving) == serving_before
 

@@ -15,9 +15,11 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import is_known
 from ...errors import BcdError
+from ...formats.pci_address import normalize_pci_address
 from ...health.rdma import read_ports
 from ...nvidia import pci
 from ...nvidia.clients import Role, programs_of
+from ...nvidia.console_cards import console_cards
 from ...nvidia.driver import driver_gpus
 from ...nvidia.fabric import fabric_states
 from ...nvidia.gpu_users import device_holders, program_name
@@ -79,8 +81,15 @@ def _with_control(host: Host, found: Abilities) -> Abilities:
 
 
 def _with_gpus(host: Host, found: Abilities) -> Abilities:
-    """This needs no nvidia-smi, which fails between a driver's upgrade and the reboot."""
-    return found._replace(gpus=len(driver_gpus(host)), passed_through=sum(gpu.is_on_vfio for gpu in pci.gpus(host)))
+    """This needs no nvidia-smi, which fails between a driver's upgrade and the reboot.
+
+    A card for the console does not count, because a newer driver may leave it behind.
+    """
+    on_bus = pci.gpus(host)
+    console = console_cards([gpu for gpu in on_bus if not gpu.is_on_vfio], None)
+    addresses = {normalize_pci_address(gpu.address) for gpu in console}
+    count = sum(gpu.pci not in addresses for gpu in driver_gpus(host))
+    return found._replace(gpus=count, passed_through=sum(gpu.is_on_vfio for gpu in on_bus))
 
 
 def _with_devices(host: Host, found: Abilities) -> Abilities:

@@ -18,6 +18,7 @@ from ...health.cap import read_marker
 from ...health.record import open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
+from ...nvidia.console_cards import read_undriven_console
 from ...nvidia.next_boot.check import check_next_boot
 from ...nvidia.smi.per_gpu import query_gpu_rows
 from ...system.maintenance import kept_drain, patch_record
@@ -118,7 +119,8 @@ def _next_boot(host: Host) -> Iterator[Family]:
 
 
 def _gpus(host: Host) -> Iterator[Family]:
-    expected = [gpu for gpu in pci.gpus(host) if not gpu.is_on_vfio and not pci.is_virtual_function(host, gpu)]
+    physical = [gpu for gpu in pci.gpus(host) if not gpu.is_on_vfio and not pci.is_virtual_function(host, gpu)]
+    expected = set(physical).difference(read_undriven_console(host))
     try:
         seen = sum(is_known(row) for _gpu, row in query_gpu_rows(host))
     except BcdError:  # no driver, or no GPU responds

@@ -1,12 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Resolve `branch: auto`. A host keeps the driver that it has, and a bare one gets the newest that suits it."""
+"""Resolve `branch: auto`. A host keeps the driver that it has, and a bare one gets the newest supported one."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -16,6 +17,7 @@ from ...engine.step import Step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
 from ...nvidia.chips import PciGpu
+from ...nvidia.console_cards import compute_gpus
 from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_globs import package_globs
@@ -30,6 +32,7 @@ from ...system.packages.transitional import branch_in_name, next_branch
 from .branches import indexed_branches
 from .packager import describe_packagers, source_advice
 from .source import offered_driver, offers_fabric_manager
+from .support import SUPPORTED_UNTIL, Rank, Support, may_improve, read_support
 from .target import (
     INSTALL_FOLLOW_UP,
     UNINSTALLER,
@@ -39,6 +42,7 @@ from .target import (
     branch_of,
     flavour_for,
     supported_branches,
+    without_old_displays,
 )
 
 BEGUN = "branch"  # the verb of a follow-up: a first installation of that branch has begun
@@ -49,13 +53,15 @@ MODULE_PACKAGE = re.compile(r"dkms|kernel-source|headless|modules-nvidia-\d|kmod
 class AutoBranch(NamedTuple):
     """What `branch: auto` means on a host, and why. If no branch is offered, `branch` is "" and `reason` the error.
 
-    `is_open` is the flavour of the host's driver, if it has one.
+    `is_open` is the flavour of the host's driver, if it has one. `is_last_resort` means that the branch is not known to
+    be supported, and that another source may have a better one.
     """
 
     branch: str
     reason: str = ""
     is_kept: bool = False
     is_open: bool | None = None
+    is_last_resort: bool = False
 
 
 def keep_driver(host: Host, loaded: Loaded | None, module: ModuleFile | None, library: str | None) -> AutoBranch | None:
@@ -89,6 +95,16 @@ def _module_branches(installed: Mapping[str, Package]) -> dict[str, str]:
     return branches
 
 
+def deciding_gpus(want_open: bool | None, gpus: Sequence[PciGpu]) -> tuple[PciGpu, ...]:
+    """Return the GPUs that a first driver is for. An old display card counts only if a recent branch drives all."""
+    computing = compute_gpus(gpus, None)
+    with suppress(Refused):
+        last = supported_branches(want_open, computing).last
+        if not last or last >= min(SUPPORTED_UNTIL):
+            return computing
+    return without_old_displays(computing)
+
+
 def choose_branch(
     host: Host, want_open: bool | None, gpus: Sequence[PciGpu], history: History, packagers: tuple[str, ...] = ()
 ) -> AutoBranch:
@@ -101,19 +117,22 @@ def choose_branch(
     supported = supported_branches(want_open, gpus)
     packages = probe_packages(host, package_globs(host), UNIT)
     indexed = indexed_branches(host, packages)
-    branches = candidate_branches(indexed, supported)
+    support = read_support(host, candidate_branches(indexed, supported))
     drivers = partial(_current_drivers, host, packages, want_open, gpus)
     preferred = () if packagers else preferred_packagers(host.ask, packages.distribution, packages.installed)
-    if preferred and any(drivers(preferred, branches)):
+    if preferred and any(drivers(preferred, support)):
         packagers = preferred
-    chosen = _newest_usable(host, packages, drivers(packagers, branches), history)
+    chosen = _best_usable(host, packages, drivers(packagers, support), support, history)
     if chosen is None:
         return AutoBranch("", _describe_no_branch(packages, supported, packagers))
 
-    begun = set(follow_ups(history.follow_ups, BEGUN)).intersection(branches) - {chosen.branch}
+    earlier = follow_ups(history.follow_ups, BEGUN)
+    begun = [branch for branch in support if branch in earlier and branch != chosen.branch]
     if unfinished := next(drivers(packagers, begun), None):
         branch = branch_of(unfinished.version)
         return AutoBranch(branch, f"Branch {branch} is chosen, because an earlier run began to install it.")
+    if (packagers and NVIDIA not in packagers) or not may_improve(int(chosen.branch), supported.last):
+        chosen = chosen._replace(is_last_resort=False)
     if supported.last and supported.last < max(map(int, indexed)):
         return chosen._replace(reason=f"{chosen.reason} This host needs {supported.words}.")
     return chosen
@@ -124,19 +143,28 @@ def candidate_branches(indexed: Iterable[str], supported: BranchRange) -> list[s
     return [branch for branch in indexed if supported.contains(int(branch))]
 
 
-def _newest_usable(host: Host, packages: Packages, drivers: Iterable[Choice], history: History) -> AutoBranch | None:
+def _best_usable(
+    host: Host, packages: Packages, drivers: Iterable[Choice], support: Mapping[str, Support], history: History
+) -> AutoBranch | None:
     """Return the first of the drivers that has every part which this host needs, or else the first, or None."""
-    newest = None
+    best = None
     skipped = ""
     for choice in drivers:
         branch = branch_of(choice.version)
-        chosen = AutoBranch(branch, f"Branch {branch} is the newest that the sources offer for these GPUs{skipped}.")
+        chosen = _chosen(branch, support[branch], f"these GPUs{skipped}")
         missing = _missing_part(host, packages, choice, history)
         if not missing:
             return chosen
-        newest = newest or chosen
+        best = best or chosen
         skipped = f" with {missing}"
-    return newest
+    return best
+
+
+def _chosen(branch: str, support: Support, need: str) -> AutoBranch:
+    if support.rank == Rank.SUPPORTED:
+        return AutoBranch(branch, f"Branch {branch} is the newest supported one that the sources offer for {need}.")
+    reason = f"Branch {branch} is the last resort: the sources offer no supported one for {need}. {support.problem}"
+    return AutoBranch(branch, reason, is_last_resort=True)
 
 
 def _describe_no_branch(packages: Packages, supported: BranchRange, packagers: tuple[str, ...]) -> str:
@@ -159,8 +187,8 @@ def _current_drivers(
     packagers: tuple[str, ...],
     branches: Iterable[str],
 ) -> Iterator[Choice]:
-    """Yield the driver of each branch, the newest first. Ubuntu still lists the first build of a retired branch."""
-    for branch in sorted(branches, key=int, reverse=True):
+    """Yield the driver of each branch that has one. Ubuntu still lists the first build of a retired branch."""
+    for branch in branches:
         target = Target(branch, flavour_for(int(branch), want_open, gpus).name, packagers=packagers)
         choice = offered_driver(host, packages, target, "", {}, signed=_needs_signed_module(host))
         if choice and (choice.set.packager == NVIDIA or not next_branch(host.ask, choice.set.driver[:1])):
@@ -182,7 +210,7 @@ def _missing_part(host: Host, packages: Packages, choice: Choice, history: Histo
 
 def plan_no_branch(builder: PlanBuilder, auto: AutoBranch, packages: Packages, history: History) -> None:
     """Plan a refresh of an index that offers no branch, or fail if it is fresh."""
-    action = "Install the newest driver branch for these GPUs"
+    action = "Install the newest supported driver branch for these GPUs"
     not_offered(builder, action, f"{UNIT}: {auto.reason}", refresh(builder, packages, history))
 
 
@@ -200,11 +228,14 @@ def with_branch(plan: Plan, auto: AutoBranch, packages: Packages | None, history
 
 
 def _with_first_installation(plan: Plan, transaction: Step, branch: str, reason: str) -> Plan:
-    """Let the steps record the branch. The transaction has the reason, since the next probe finds a driver to keep."""
+    """Let the steps record the branch. The transaction has the reason, since the next probe finds a driver to keep.
+
+    It is a warning, because Ansible prints no note.
+    """
 
     def revise(step: Step) -> Step:
         if step is transaction:
-            step = step._replace(note=f"{reason} {step.note}".strip())
+            step = step._replace(warning=f"{reason} {step.warning}".strip())
         if INSTALL_FOLLOW_UP in step.schedules:
             step = step._replace(schedules=(*step.schedules, follow_up(BEGUN, branch)))
         return step

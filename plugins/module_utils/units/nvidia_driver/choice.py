@@ -163,7 +163,7 @@ def _advise_branches(target: Target, installation: Installation, history: Histor
     advice = f"Available branches: {', '.join(branches)}. {CHOOSE_ANOTHER}"
     has_driver = installation.loaded or installation.on_disk or installation.library
     if not (has_driver or history.is_image or target.version):
-        advice += " With branch: auto, the host gets the newest that suits its GPUs."
+        advice += " With branch: auto, the host gets the newest supported one for its GPUs."
     return join_texts(advice, components)
 
 

@@ -13,6 +13,7 @@ from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...nvidia.chips import PciGpu
+from ...nvidia.console_cards import compute_gpus
 from ...nvidia.driver import Loaded
 from ...nvidia.kernel_lock import is_prebuilt, kernel_setting, settle_kernel_lock, unlocked_selectors
 from ...nvidia.retired_branch import report_retirement
@@ -285,4 +286,4 @@ def _plan_upkeep(builder: PlanBuilder, settings: Settings, observed: State, hist
     if observed.persistence:
         plan_persistence(builder, settings.persistence_mode, observed.persistence, history)
     if observed.branch_check:
-        report_retirement(builder, observed.branch_check, host_gpus(observed.gpus), history)
+        report_retirement(builder, observed.branch_check, compute_gpus(observed.gpus, observed.loaded), history)

@@ -51,7 +51,7 @@ from ...tenants.model import Kind
 from ...tenants.table import Action, kinds_for
 from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
-from .auto import choose_branch, keep_driver
+from .auto import choose_branch, deciding_gpus, keep_driver
 from .choice import Installation
 from .companions import has_stray_service, is_unfinished, probe_companions
 from .components import missing_components, missing_defaults
@@ -64,7 +64,7 @@ from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import AUTO, Settings
-from .source import SOURCE, InstalledDriver, source_request
+from .source import SOURCE, InstalledDriver, beyond_own_sources, is_unread, source_request
 from .state import State, is_installed, is_on_disk, target_of
 from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, UNINSTALLER, ModuleFile, Target, host_gpus, parse_modinfo
 from .upkeep import (
@@ -168,7 +168,12 @@ def _needs_dkms_from_epel(host: Host, distro: Distribution) -> bool:
 def _with_source(
     host: Host, observed: State, request: Request | None, history: History, *, may_change_packager: bool = False
 ) -> State:
+    last_resort = observed.auto if observed.auto and observed.auto.is_last_resort else None
+    if request and last_resort:
+        request = beyond_own_sources(host, request)
     source = probe_source(host, SOURCE, request, history)
+    if last_resort and is_unread(source, history):  # the choice waits for that index
+        observed = observed._replace(auto=last_resort._replace(branch=""))
     may_differ = may_change_packager or not is_loaded(observed.loaded, observed.on_disk)
     pin = probe_pin(host, source, observed.library, may_differ=may_differ)
     return observed._replace(source=source, pin=pin)
@@ -223,9 +228,8 @@ def _with_auto_branch(host: Host, settings: Settings | None, observed: State, hi
     if isinstance(host, PredictedHost):
         host = host.without_steps()
     kept = keep_driver(host, loaded_driver(host), read_module_file(host), library_version(host))
-    return observed._replace(
-        auto=kept or choose_branch(host, settings.open, host_gpus(observed.gpus), history, observed.packagers)
-    )
+    cards = deciding_gpus(settings.open, observed.gpus)
+    return observed._replace(auto=kept or choose_branch(host, settings.open, cards, history, observed.packagers))
 
 
 def _with_packaged_flavour(host: Host, settings: Settings, observed: State) -> State:

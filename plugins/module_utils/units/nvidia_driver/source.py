@@ -21,12 +21,14 @@ from ...nvidia.package_globs import package_globs
 from ...nvidia.package_lineage import continuing_sets, installed_packager
 from ...nvidia.package_names import NVIDIA, ubuntu_packager
 from ...nvidia.repositories import driver_repository
+from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
+from ...system.packages.index import is_fresh
 from ...system.packages.model import Package, Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.repository import Repository
 from ...system.packages.source_files import ManagedSource
-from ...system.packages.sources import Request, indexed_offers
+from ...system.packages.sources import Request, SourceState, indexed_offers
 from .companions import Companions, is_of_ubuntu
 from .successors import versions_before_change
 from .target import Target
@@ -72,6 +74,22 @@ def _lacks_distributions_driver(host: Host, packages: Packages, target: Target) 
     if not target.packagers or NVIDIA in target.packagers:
         return False
     return not target.branch or offered_driver(host, packages, target, target.version, {}) is None
+
+
+def beyond_own_sources(host: Host, request: Request) -> Request:
+    """Return the request for a host whose own driver is the last resort. It stays so if no repository is known."""
+    repository = request.setting.completed_by(request.vendor(distribution(host)))
+    if repository.url and repository.key and repository.fingerprint:
+        return request._replace(is_offered=lambda _packages: False)
+    return request
+
+
+def is_unread(source: SourceState, history: History) -> bool:
+    """Return whether a needed source may have packages that the index does not show yet."""
+    if source.repository is None:
+        return False
+    is_defined = SOURCE.path(source.packages.manager) in source.files
+    return not (is_defined and is_fresh(source.packages, history)) or SOURCE.follow_up in history.follow_ups
 
 
 def _offers_new_driver(

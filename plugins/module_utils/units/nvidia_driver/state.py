@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ...nvidia.chips import PciGpu, describe_pci_gpu
-from ...nvidia.driver import OPEN, Loaded
+from ...nvidia.chips import PciGpu
+from ...nvidia.console_cards import can_drive, console_cards, describe_undriven
+from ...nvidia.driver import Loaded
 from ...nvidia.retired_branch import BranchCheck
 from ...nvidia.waiting_kernel import LastCheck
 from ...system.packages.model import Package, Packages
@@ -25,7 +26,7 @@ from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
 from .source import SOURCE
-from .target import Flavour, ModuleFile, Target, branch_of, can_drive, flavour_for, host_gpus, keeps_open
+from .target import Flavour, ModuleFile, Target, flavour_on_host, host_gpus
 from .upkeep import InTreeDrivers, Nodes
 
 
@@ -79,33 +80,29 @@ class State(NamedTuple):
 def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, ...]]:
     """Return the requested driver for these GPUs, and notes on it. Raise Refused if none can run them."""
     branch = observed.auto.branch if observed.auto else settings.branch
-    undriven = _undriven_gpus(settings, observed)
-    gpus = tuple(gpu for gpu in host_gpus(observed.gpus) if gpu not in undriven)
-    flavour = Flavour("")
-    if branch:
-        flavour = flavour_for(int(branch), _wants_open(settings, observed, gpus), gpus, settings.version)
+    flavour = _flavour(branch, settings, observed) if branch else Flavour("")
     hold = bool(settings.version or settings.hold) and not (observed.foreign and observed.foreign.is_repackaged)
     allow_new_kernel = bool(settings.allow_new_kernel)
     components = ("display", "graphics") if observed.drives_desktop else settings.components or ()
     target = Target(
         branch, flavour.name, settings.version, hold, allow_new_kernel, components, packagers=observed.packagers
     )
-    notes = [
-        f"The host's driver {target.description} does not support GPU {describe_pci_gpu(gpu)}. If you need that GPU, "
-        "set branch to one that does."
-        for gpu in undriven
-    ]
+    notes = _undriven_notes(target, observed) if branch else []
     return target._replace(is_default_flavour=settings.open is None), (*flavour.notes, *notes)
 
 
-def _wants_open(settings: Settings, observed: State, gpus: tuple[PciGpu, ...]) -> bool | None:
-    """Return the setting `open`, or else the installed flavour if it can stay, or None to leave it to the GPUs."""
-    if settings.open is not None:
-        return settings.open
-    if observed.auto:
-        return observed.auto.is_open
-    installed = _installed_flavour(observed)
-    return keeps_open(installed, int(settings.branch), gpus) if installed else None
+def _flavour(branch: str, settings: Settings, observed: State) -> Flavour:
+    """Return the flavour that `open` asks for, or else the installed one if it can stay, or else that of the GPUs."""
+    auto = observed.auto
+    want_open = auto.is_open if auto and settings.open is None else settings.open
+    keep = "" if auto else _installed_flavour(observed)
+    driver = _present_driver(observed)
+    return flavour_on_host(int(branch), want_open, observed.gpus, driver, keep=keep, version=settings.version)
+
+
+def _present_driver(observed: State) -> Loaded | None:
+    module = observed.on_disk
+    return observed.loaded or (Loaded(module.version, module.flavour) if module else None)
 
 
 def _installed_flavour(observed: State) -> str:
@@ -116,16 +113,12 @@ def _installed_flavour(observed: State) -> str:
     return observed.loaded.flavour if observed.loaded else observed.packaged_flavour
 
 
-def _undriven_gpus(settings: Settings, observed: State) -> tuple[PciGpu, ...]:
-    """Return the GPUs, such as an old one for the console, that `branch: auto` leaves without a driver as they were."""
-    loaded = observed.loaded
-    if not (observed.auto and loaded and observed.auto.branch == branch_of(loaded.version)):
-        return ()
-    if settings.open not in (None, loaded.flavour == OPEN):
-        return ()
+def _undriven_notes(target: Target, observed: State) -> list[str]:
+    """Return a note on each GPU that the target leaves without a driver."""
+    driver = Loaded(target.version or target.branch, target.flavour)
     gpus = host_gpus(observed.gpus)
-    undriven = tuple(gpu for gpu in gpus if not can_drive(gpu, loaded))
-    return () if undriven == gpus else undriven  # a driver for no GPU is refused
+    console = console_cards(gpus, driver)
+    return [describe_undriven(gpu, driver, is_console=gpu in console) for gpu in gpus if not can_drive(gpu, driver)]
 
 
 def is_on_disk(target: Target, on_disk: ModuleFile | None, library: str | None) -> bool:

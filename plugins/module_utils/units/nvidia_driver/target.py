@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused, StepFailed
 from ...nvidia.chips import UNKNOWN, PciGpu, describe_pci_gpu, generation
+from ...nvidia.console_cards import can_drive, compute_gpus, old_display_cards
 from ...nvidia.driver import LAST_PROPRIETARY_BRANCH, OPEN, PROPRIETARY, Loaded
 
 # Debian's own packages rename the module's file (see `module_file_names`).
@@ -176,10 +178,29 @@ def supported_branches(want_open: bool | None, gpus: Sequence[PciGpu]) -> Branch
     return BranchRange(first, min(lasts, default=0))
 
 
-def can_drive(gpu: PciGpu, driver: Loaded) -> bool:
-    kind = generation(gpu.device)
-    is_supported = BranchRange(kind.first, kind.last).contains(int(branch_of(driver.version)))
-    return is_supported and driver.flavour in kind.flavours
+def flavour_on_host(
+    branch: int, want_open: bool | None, gpus: Sequence[PciGpu], driver: Loaded | None, *, keep: str, version: str
+) -> Flavour:
+    """Return the flavour for as many of the GPUs that compute as the request can drive.
+
+    `driver` is the host's present one, and `keep` the flavour that should stay if `want_open` is None. Raise Refused
+    if a GPU would lose its driver, or a bare host's GPU that has no outputs would get none.
+    """
+
+    def flavour_of(cards: Sequence[PciGpu]) -> Flavour:
+        is_open = keeps_open(keep, branch, cards) if keep and want_open is None else want_open
+        return flavour_for(branch, is_open, cards, version)
+
+    computing = compute_gpus(gpus, driver)
+    needed = tuple(gpu for gpu in computing if can_drive(gpu, driver)) if driver else without_old_displays(computing)
+    with suppress(Refused):
+        return flavour_of(computing)
+    return flavour_of(needed or computing)
+
+
+def without_old_displays(gpus: Sequence[PciGpu]) -> tuple[PciGpu, ...]:
+    old = old_display_cards(gpus)
+    return tuple(gpu for gpu in gpus if gpu not in old)
 
 
 def keeps_open(installed: str, branch: int, gpus: Sequence[PciGpu]) -> bool | None:

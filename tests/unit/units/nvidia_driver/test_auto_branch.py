@@ -29,7 +29,7 @@ from tests.unit.units.nvidia_driver.test_source import MIRROR, StockHost
 
 AUTO = {"branch": "auto"}
 R595, R620 = "595.71.05", "620.10.01"
-H100, V100, B200, GT710 = "2330", "1db4", "2901", "128b"
+H100, V100, B200, GT710, K80 = "2330", "1db4", "2901", "128b", "102d"
 
 
 def offering(*versions, gpus=(H100,)):
@@ -55,7 +55,8 @@ def test_a_bare_host_gets_the_newest_branch_that_drives_all_its_gpus(gpus, setti
     assert outcome.state == "converged"
     assert host.running == driver
     assert outcome.extra_results["branch"] == driver[:3]
-    assert f"Branch {driver[:3]} is the newest that the sources offer for these GPUs." in notes(outcome)
+    reason = f"Branch {driver[:3]} is the newest supported one that the sources offer for these GPUs."
+    assert reason in " ".join(outcome.advice)
     assert "stays" not in notes(outcome)
     promises.second_pass_is_quiet(UNIT, host, {**AUTO, **settings})
 
@@ -97,7 +98,7 @@ def test_check_mode_says_that_it_cannot_know_before_the_source_is_added():
     planned = converge_driver(host, {**AUTO, "repository": MIRROR}, check=True)
     assert planned.failure is None
     assert planned.extra_results["branch"] is None
-    assert planned.steps[-1].action.startswith("Install the newest driver branch for these GPUs")
+    assert planned.steps[-1].action.startswith("Install the newest supported driver branch for these GPUs")
     assert planned.steps[-1].known_after == "the package index is refreshed"
 
     assert promises.check_is_truthful(UNIT, lambda: host, {**AUTO, "repository": MIRROR}).state == "converged"
@@ -114,7 +115,7 @@ def test_a_host_whose_sources_have_no_branch_for_it_fails():
 @pytest.mark.parametrize(
     ("gpus", "settings", "cause"),
     [
-        ((H100, GT710), {}, "No branch drives both GPU"),
+        ((H100, K80), {}, "No branch drives both GPU"),
         ((V100, B200), {}, "a host can load only one kind"),
         ((V100,), {"open": True}, "needs the proprietary kernel modules"),
         ((H100,), {"version": NEW}, "branch is auto, but version"),
@@ -258,7 +259,9 @@ def test_secure_boot_prefers_a_branch_with_a_signed_module():
     host.repo[f"linux-modules-nvidia-580-server-open-{host.release}"] = ("6.8.0-88.89",)
     host.put(SECURE_BOOT, ON)
     planned = converge_driver(host, AUTO, check=True)
-    assert "Branch 580 is the newest that the sources offer for these GPUs with a signed module." in notes(planned)
+    assert "580 is the newest supported one that the sources offer for these GPUs with a signed module." in notes(
+        planned
+    )
 
 
 def test_a_retired_branch_is_not_chosen_for_its_first_build():

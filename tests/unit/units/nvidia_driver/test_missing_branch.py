@@ -26,7 +26,7 @@ def test_a_bare_host_is_told_the_offered_branches_and_auto():
     assert error(host, {"branch": "535"}).startswith(
         "nvidia-driver: No repository on this host (ubuntu 24.04) provides driver 535 (proprietary). Available "
         "branches: 550, 580. Choose one, or set repository to a source that has this driver. With branch: auto, "
-        "the host gets the newest that suits its GPUs."
+        "the host gets the newest supported one for its GPUs."
     )
     assert converge_driver(host, {"branch": "auto"}).state == "converged"
     assert host.running == f"{NEWER} open"

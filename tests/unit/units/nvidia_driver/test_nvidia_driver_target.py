@@ -192,7 +192,7 @@ def test_gpus_are_found_on_the_bus_without_a_driver() -> None:
     host = FakeHost(
         {f"/sys/bus/pci/devices/{at}/{name}": text for at, files in found.items() for name, text in files.items()}
     )
-    assert gpus(host) == (PciGpu("0000:17:00.0", 0x2330), PciGpu("0001:3b:00.0", 0x1EB8))
+    assert gpus(host) == (PciGpu("0000:17:00.0", 0x2330), PciGpu("0001:3b:00.0", 0x1EB8, has_outputs=True))
     assert gpus(FakeHost({})) == ()
 
 

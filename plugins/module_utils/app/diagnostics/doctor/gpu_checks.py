@@ -48,6 +48,8 @@ def gpus(snapshot: Snapshot) -> Iterator[CheckResult]:
     for error in state.errors:
         if error != state.fault:
             yield CheckResult(WARNING, error)
+    for note in state.console:
+        yield CheckResult(OK, note)
 
 
 def gpu_health(snapshot: Snapshot) -> Iterator[CheckResult]:

@@ -44,7 +44,8 @@ from ....nvidia import gpu_operator
 from ....nvidia.cdi.boot_order import VENDOR_SERVICE
 from ....nvidia.cdi.probe import FOLDER, broken_spec_files, describe_duplicates, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
-from ....nvidia.driver import loaded_driver
+from ....nvidia.console_cards import can_drive, compute_gpus, describe_undriven, read_undriven_console
+from ....nvidia.driver import Loaded, loaded_driver
 from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.next_boot.menu_guard import check_new_menu
@@ -229,7 +230,18 @@ def probe_gpus(host: Host) -> Gpus:
         return Gpus()
     errors = (*_unresponsive_gpus(host), *mismatch_warnings(host))
     observed = Gpus(count, driver.version if driver else "", errors, fault=read_driver_fault(host))
+    if driver:
+        observed = _with_undriven_gpus(host, observed, driver)
     return observed._replace(signature_warning=_signature_warning(host, is_loaded=driver is not None))
+
+
+def _with_undriven_gpus(host: Host, observed: Gpus, driver: Loaded) -> Gpus:
+    """Add the GPUs that the driver does not support, which nvidia-smi omits without a word."""
+    undriven = [gpu for gpu in compute_gpus(pci_gpus(host), driver) if not can_drive(gpu, driver)]
+    return observed._replace(
+        errors=(*observed.errors, *(describe_undriven(gpu, driver, is_console=False) for gpu in undriven)),
+        console=tuple(describe_undriven(gpu, driver, is_console=True) for gpu in read_undriven_console(host)),
+    )
 
 
 def _signature_warning(host: Host, is_loaded: bool) -> str:

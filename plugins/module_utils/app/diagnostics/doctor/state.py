@@ -146,6 +146,7 @@ class Gpus(NamedTuple):
     errors: tuple[str, ...] = ()
     signature_warning: str = ""
     fault: str = ""
+    console: tuple[str, ...] = ()  # a sentence on each card for the console that has no driver
 
 
 class Upgrades(NamedTuple):

@@ -21,6 +21,7 @@ from ....nvidia import dcgm, pci
 from ....nvidia.cdi.probe import VendorSpec, describe_duplicates, device_numbers, missing_paths, vendor_specs
 from ....nvidia.cdi.spec import stale_node
 from ....nvidia.chips import PciGpu
+from ....nvidia.console_cards import read_undriven_console
 from ....nvidia.driver import GPUS, driver_gpus
 from ....nvidia.fabric import describe_unregistered, read_board, relevant_fabric_states
 from ....nvidia.gpu import Gpu
@@ -42,6 +43,7 @@ class Bus(NamedTuple):
     available: tuple[PciGpu, ...]
     passed_through: tuple[PciGpu, ...]
     excluded: tuple[PciGpu, ...]
+    console: tuple[PciGpu, ...] = ()
 
 
 class Counts(NamedTuple):
@@ -61,7 +63,9 @@ def read_bus(host: Host) -> Bus:
     on_vfio = tuple(gpu for gpu in physical if gpu.is_on_vfio)
     unused = set(map(normalize_pci_address, host.names(GPUS))) - {gpu.pci for gpu in driver_gpus(host)}
     excluded = tuple(gpu for gpu in physical if normalize_pci_address(gpu.address) in unused)
-    return Bus(tuple(gpu for gpu in physical if gpu not in (*on_vfio, *excluded)), on_vfio, excluded)
+    console = tuple(gpu for gpu in read_undriven_console(host) if gpu not in excluded)
+    available = tuple(gpu for gpu in physical if gpu not in (*on_vfio, *excluded, *console))
+    return Bus(available, on_vfio, excluded, console)
 
 
 def count_gpus(bus: Bus, devices: tuple[Device, ...], expected: int | None) -> Counts:
@@ -69,7 +73,7 @@ def count_gpus(bus: Bus, devices: tuple[Device, ...], expected: int | None) -> C
     listed = {device.gpu.uuid for device in devices if device.gpu.index >= 0}
     found = {device.gpu.uuid for device in devices if device.found}
     tested = {device.gpu.uuid for device in devices if device.status != NOT_TESTED}
-    withheld = len(bus.passed_through) + len(bus.excluded)
+    withheld = len(bus.passed_through) + len(bus.excluded) + len(bus.console)
     return Counts(
         expected, len(bus.available) + withheld, withheld, len(listed), len(found), len(listed - found - tested)
     )

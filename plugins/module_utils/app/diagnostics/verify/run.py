@@ -149,6 +149,7 @@ def _withheld_results(bus: Bus) -> Iterator[dict[str, Any]]:
     for gpus, message in (
         (bus.passed_through, "It is bound to vfio-pci, for a virtual machine."),
         (bus.excluded, "A module option excludes it from the driver."),
+        (bus.console, "It is an older display card, which the driver does not support."),
     ):
         for gpu in gpus:
             identity = {"id": gpu.address, "uuid": None, "pci": gpu.address}

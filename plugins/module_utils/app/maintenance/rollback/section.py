@@ -17,7 +17,7 @@ from ....engine.results import UnitResult
 from ....engine.state_files import StateFiles
 from ....engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ....errors import Refused, StepFailed
-from ....nvidia.driver import OPEN, library_version, loaded_driver
+from ....nvidia.driver import OPEN, Loaded, library_version, loaded_driver
 from ....nvidia.pci import gpus
 from ....system.distribution import distribution
 from ....system.maintenance.abilities import to_abilities
@@ -28,7 +28,7 @@ from ....units.container_toolkit.cdi_spec import STAMP as CDI_STAMP
 from ....units.gpu_sharing.settings import MPS
 from ....units.nvidia_driver.pinning import is_exact_pin
 from ....units.nvidia_driver.settings import AUTO, check
-from ....units.nvidia_driver.target import branch_of, flavour_for, host_gpus, keeps_open
+from ....units.nvidia_driver.target import branch_of, flavour_on_host
 from ...passes.section import converge_section
 from ...run.applied import reconcile_applied
 from ...run.desired import accepted_config, signed_units
@@ -175,9 +175,10 @@ def selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool
         if settings.branch == AUTO:
             return settings.open in (None, driver["flavour"] == OPEN)
         branch = int(settings.branch)
-        cards = host_gpus(gpus(host))
-        is_open = keeps_open(driver["flavour"], branch, cards) if settings.open is None else settings.open
-        flavour = flavour_for(branch, is_open, cards, settings.version)
+        earlier = Loaded(driver["version"], driver["flavour"])
+        flavour = flavour_on_host(
+            branch, settings.open, gpus(host), earlier, keep=earlier.flavour, version=settings.version
+        )
     except Refused:
         return False
     is_version = settings.branch == branch_of(driver["version"]) and settings.version in ("", driver["version"])

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ....nvidia import pci
 from ....nvidia.chips import describe_pci_gpu, generation
+from ....nvidia.console_cards import read_compute_gpus
 from ....nvidia.driver import library_version
 from ....nvidia.package_lineage import SIGNED_MODULES
 from ....nvidia.retired_branch import retirement_advice, ubuntus_packages
@@ -48,7 +48,7 @@ def keep_branch(resolver: Resolver, unrestricted: Resolution, folder: str, *, is
     if not branch or not _majors_above(branch, observed, unrestricted.transaction):
         return whole
 
-    last_branches = {gpu: generation(gpu.device).last for gpu in pci.gpus(resolver.host)}
+    last_branches = {gpu: generation(gpu.device).last for gpu in read_compute_gpus(resolver.host)}
     limits = [(last, gpu) for gpu, last in last_branches.items() if last >= branch]
     update = _resolve_up_to(branch, resolver, whole, folder)
     stays = is_declared or _is_offered(branch, resolver, update.resolution.transaction)
@@ -96,7 +96,7 @@ def explain_driver(resolver: Resolver, version: str, of_driver: Sequence[LeftOut
     if not (omits and observed.distribution.is_ubuntu):
         return of_driver
     names = ubuntus_packages(observed.installed.values(), version)
-    if advice := retirement_advice(host.ask, names, version, pci.gpus(host)):
+    if advice := retirement_advice(host.ask, names, version, read_compute_gpus(host)):
         return [*others, LeftOut(cause=UNIT_LOCK, packages=[], message=advice)]
     return of_driver
 

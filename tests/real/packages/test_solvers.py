@@ -13,9 +13,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.
 from tests.real.packages import test_year
 from tests.real.packages.managers import on
 from tests.real.packages.moving_archives import driver_of, kernel_of
-from tests.real.packages.site_repository import offer
+from tests.real.packages.site_repository import offer, publish_debs
 from tests.real.packages.test_patch_updates import causes, read
 from tests.real.packages.test_year import assert_healthy, converge, units_for
+from tests.unit.fakes.driver_archives import Deb
 from tests.unit.lived_in.maintenance import assert_done
 
 make_site = test_year.make_site
@@ -50,3 +51,20 @@ def test_the_reason_on_apts_indented_lines_is_kept(manager):
     problem = apt.parse_simulation(Answer(done.returncode, done.stdout, done.stderr)).problem
     assert problem.startswith("plugin : Depends: database (>= 2)")
     assert "but none of the choices are installable" in problem
+
+
+@on("solver3", matrix=["ubuntu"])
+def test_a_preview_leaves_no_crash_report(manager):
+    """Solver 3 installs more for these packages than the classic one, which apt reports to Apport."""
+    needs = {"apport": "", "x": "a | b", "y": "b | a", "a": "c", "b": "", "c": ""}
+    publish_debs(manager, *(Deb(name, "1", depends) for name, depends in needs.items()))
+    manager.check("apt-get", "update")
+    manager.check("apt-get", "-y", "install", "apport")
+    reports = manager.path("/var/crash")
+    reports.mkdir()
+
+    manager.check(*apt.simulation_query((Wanted("y"), Wanted("x")), (), ignore_holds=False))
+    assert list(reports.iterdir()) == []
+
+    manager.check("apt-get", "-s", "-o", "APT::Solver=internal", "install", "y", "x")
+    assert [path.name for path in reports.iterdir()] == ["apt-edsp.0.crash"]

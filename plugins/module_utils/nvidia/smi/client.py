@@ -38,7 +38,7 @@ CSV = "--format=csv,noheader,nounits"
 IDENTITY_FIELDS = ("index", "uuid", "pci.bus_id", "name")  # every per-GPU query starts with these fields
 FABRIC = ("index", "uuid", "fabric.state", "fabric.status")
 MODES = ("index", "uuid", "mig.mode.current")  # the current modes, unaffected by mig-layout's steps
-LAYOUT_FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "mig.mode.pending", "driver_version")  # mig-layout's query
+LAYOUT_FIELDS = (*IDENTITY_FIELDS, "mig.mode.current", "mig.mode.pending")  # mig-layout's query
 # The query of gpu-settings.
 SETTINGS_FIELDS = (
     *IDENTITY_FIELDS,
@@ -49,9 +49,9 @@ SETTINGS_FIELDS = (
     "ecc.mode.current",
     "ecc.mode.pending",
 )
-GENERAL_FIELDS = (*IDENTITY_FIELDS, "count", "driver_version", "memory.total", "persistence_mode", "compute_mode")
+GENERAL_FIELDS = (*IDENTITY_FIELDS, "count", "memory.total", "persistence_mode", "compute_mode")
 # The combined query of all units. It has no volatile fields. A driver that lacks one of the
-# fields rejects the whole query.
+# fields rejects the whole query, so it has no driver_version either, which branch 610 deprecates.
 SHARED_FIELDS = tuple(dict.fromkeys((*GENERAL_FIELDS, *SETTINGS_FIELDS, *LAYOUT_FIELDS)))
 SHARED_FIELDS_WITH_FABRIC = (*SHARED_FIELDS, "fabric.state", "fabric.status")
 FABRIC_FROM = 535  # the first branch with the fabric fields
@@ -131,11 +131,16 @@ def is_unknown_field_error(error: StepFailed) -> bool:
     return isinstance(error, SmiFailed) and error.no_field
 
 
-def _shared_queries(host: Host) -> tuple[tuple[str, ...], ...]:
-    """Return the combined field lists to try, starting with the widest that the loaded driver should support."""
+def loaded_branch(host: Host) -> int:
+    """Return the loaded driver's branch, or 0 if it is not known."""
     version = (host.read(VERSION_FILE) or "").partition("\n")[0]
     match = BRANCH.search(f"{version} ")
-    with_fabric = match is not None and int(match.group(1)) >= FABRIC_FROM
+    return int(match[1]) if match else 0
+
+
+def _shared_queries(host: Host) -> tuple[tuple[str, ...], ...]:
+    """Return the combined field lists to try, starting with the widest that the loaded driver should support."""
+    with_fabric = loaded_branch(host) >= FABRIC_FROM
     return (SHARED_FIELDS_WITH_FABRIC, SHARED_FIELDS) if with_fabric else (SHARED_FIELDS,)
 
 

@@ -37,7 +37,8 @@ QUERY_ALL = (
 LOCK_TIMEOUT = ("-o", "DPkg::Lock::Timeout=120")  # seconds to wait for another installer
 # Ubuntu 26.04 selects solver 3, which has no --ignore-hold, so it cannot preview a change that lifts a hold. Every
 # command that resolves gets this option, because a preview and its transaction must use the same solver.
-SOLVER = ("-o", "APT::Solver=internal")
+# apt 3 then compares the two solvers, and writes a crash report for Apport if the other one does worse.
+SOLVER = ("-o", "Dir::Apport=/dev/null", "-o", "APT::Solver=internal")
 # Take dpkg's default action, or else keep the file, so that local edits of configuration files survive.
 KEEP_CONFFILES = ("-o", "Dpkg::Options::=--force-confdef", "-o", "Dpkg::Options::=--force-confold")
 CONFIGURE = ("dpkg", "--force-confdef", "--force-confold", "--configure", "-a")

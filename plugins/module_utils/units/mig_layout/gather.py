@@ -42,7 +42,7 @@ def gather(host: Host, applied: Applied) -> Findings:
         if row["mig.mode.current"] not in MODES:
             _fail_if_dead(gpu, row["mig.mode.current"])
             continue
-        mig = read_instances(tables, gpu, row)
+        mig = read_instances(host, tables, gpu, row)
         on = MODES.get(mig.pending, mig.on)
         layout = describe_layout(mig.on, mig.gis, mig.cis)
         next_mode = None

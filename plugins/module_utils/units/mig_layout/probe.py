@@ -17,6 +17,7 @@ from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu
 from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
 from ...nvidia.mig.probe import Devices, Tables
+from ...nvidia.smi.client import loaded_branch
 from ...nvidia.smi.per_gpu import Row
 from ...nvidia.vfio import taken_gpus
 from ...system.systemd.model import ADMIN_UNIT_DIR
@@ -41,7 +42,8 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
     listed = Devices(host)
     rows = remaining_gpus(host, QUERIED)
     gpus = tuple(
-        ObservedGpu(gpu, deferred(_read_mig_state, tables, listed, gpu, row, settings.of(gpu))) for gpu, row in rows
+        ObservedGpu(gpu, deferred(_read_mig_state, host, tables, listed, gpu, row, settings.of(gpu)))
+        for gpu, row in rows
     )
     changing = [observed_gpu for observed_gpu in gpus if deferred(_needs_change, observed_gpu, settings) is not False]
     tenants: tuple[Tenant, ...] = ()
@@ -90,9 +92,9 @@ def _read_requests(host: Host) -> dict[str, tuple[str, ...]]:
     return {container.name: container.devices for container in read_containers(host) if container.is_running}
 
 
-def _read_mig_state(tables: Tables, listed: Devices, gpu: Gpu, row: Row, layout: Layout | None) -> MigState:
+def _read_mig_state(host: Host, tables: Tables, listed: Devices, gpu: Gpu, row: Row, layout: Layout | None) -> MigState:
     """Read a managed GPU's instances, and its profiles if the instances' names do not match the layout."""
-    mig = _parse_modes(row)
+    mig = _read_modes(host, row)
     if layout is None or mig.current not in MODES:
         return mig
     if mig.on:
@@ -100,20 +102,14 @@ def _read_mig_state(tables: Tables, listed: Devices, gpu: Gpu, row: Row, layout:
         matching = _if_matching(tables, gpu, layout, mig._replace(gis=gis, cis=deferred(listed.filling, gpu, gis)))
         if matching is not None:
             return matching
-    mig = read_instances(tables, gpu, row)
+    mig = read_instances(host, tables, gpu, row)
     return _if_matching(tables, gpu, layout, mig) or mig._replace(
         offered=deferred(tables.offered, gpu.index), placements=deferred(tables.placements, gpu.index)
     )
 
 
-def _parse_modes(row: Row) -> MigState:
-    return MigState(row["mig.mode.current"], row["mig.mode.pending"], _branch(row["driver_version"]))
-
-
-def _branch(version: str) -> int:
-    """Return 550 for "550.163.01", or 0 if the text is not a version."""
-    digits = version.partition(".")[0]
-    return int(digits) if digits.isdecimal() else 0
+def _read_modes(host: Host, row: Row) -> MigState:
+    return MigState(row["mig.mode.current"], row["mig.mode.pending"], loaded_branch(host))
 
 
 def _if_matching(tables: Tables, gpu: Gpu, layout: Layout, mig: MigState) -> MigState | None:
@@ -127,9 +123,9 @@ def _if_matching(tables: Tables, gpu: Gpu, layout: Layout, mig: MigState) -> Mig
     return None
 
 
-def read_instances(tables: Tables, gpu: Gpu, row: Row) -> MigState:
+def read_instances(host: Host, tables: Tables, gpu: Gpu, row: Row) -> MigState:
     """Read the instances of a GPU that reports a MIG mode."""
-    mig = _parse_modes(row)
+    mig = _read_modes(host, row)
     if not mig.on:
         return mig
     gis = deferred(tables.gpu_instances, gpu.index)

@@ -304,6 +304,12 @@ def test_units_share_one_query_and_get_their_own_fields() -> None:
     assert host.asked[-1][-2:] == ("-i", "0")
 
 
+def test_the_shared_query_outlasts_the_deprecated_driver_version() -> None:
+    host = host_with_fields(*{*SHARED_FIELDS_WITH_FABRIC} - {"driver_version"}, version=LOADED)
+    assert smi_lists.query_shared(host, smi_lists.LAYOUT_FIELDS)
+    assert len(host.asked) == 1
+
+
 def test_the_shared_query_has_no_volatile_field() -> None:
     volatile = ("draw", "utilization", "temperature", "used", "free", "clocks", "pstate", "fan", "reserved", "average")
     assert [field for field in SHARED_FIELDS_WITH_FABRIC if any(word in field for word in volatile)] == []

@@ -38,8 +38,10 @@ options:
     description:
       - The driver branch, such as V(580), or since 1.7.0 V(auto).
       - With V(auto), a host that has a driver keeps its branch and, unless O(open) is given, its flavor. Any other gets
-        the newest branch that its package sources offer, that drives all its GPUs, and that is not retired. An image
+        the newest supported production or long-term branch that its package sources offer for its GPUs. If they have
+        none, O(repository) is added. A feature branch or an ended one is the last resort. An image
         without a driver is refused. V(auto) cannot be combined with O(version).
+      - With any branch, an old card for the console may stay without a driver beside newer GPUs.
       - A host needs this option or O(version), from this task or an earlier one.
     type: str
   open:

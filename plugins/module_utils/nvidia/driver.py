@@ -13,6 +13,7 @@ from ..errors import StepFailed
 from ..formats.pci_address import normalize_pci_address
 from ..system.kernel.modules import kernel_name
 from .device_nodes import parse_majors
+from .lxc import is_guest_without_gpu, is_lxc_guest
 
 VERSION_FILE = "/proc/driver/nvidia/version"
 OPEN = "open"
@@ -88,7 +89,7 @@ def version_numbers(version: str) -> tuple[int, ...]:
 def loaded_driver(host: Host) -> Loaded | None:
     """Return the loaded driver, or None."""
     text = host.read(VERSION_FILE)
-    return None if text is None else parse_nvrm(text)
+    return None if text is None or is_guest_without_gpu(host) else parse_nvrm(text)
 
 
 def module_file_names(host: Host, candidates: tuple[str, ...]) -> tuple[str, ...]:
@@ -137,7 +138,10 @@ def _newest_library_version(host: Host, folder: str) -> str | None:
 
 
 def driver_gpus(host: Host) -> tuple[DriverGpu, ...]:
-    """Return the driver's GPUs, including failed ones, sorted by PCI address like nvidia-smi's indexes."""
+    """Return the driver's GPUs, including failed ones, sorted by PCI address like nvidia-smi's indexes.
+
+    An LXC guest has only those whose device node it was given.
+    """
     gpus = []
     for name in host.names(GPUS):
         pci = normalize_pci_address(name)
@@ -155,6 +159,8 @@ def driver_gpus(host: Host) -> tuple[DriverGpu, ...]:
                     int(minor) if minor.isdecimal() else None,
                 )
             )
+    if is_lxc_guest(host):
+        gpus = [gpu for gpu in gpus if host.exists(f"/dev/nvidia{gpu.minor}")]
     return tuple(sorted(gpus, key=lambda gpu: gpu.pci))
 
 

@@ -18,6 +18,7 @@ from . import pci
 from .chips import WITH_FABRIC, generation_of_product
 from .driver import driver_gpus
 from .gpu import NOT_SUPPORTED, field_value
+from .lxc import is_lxc_guest
 from .smi.client import FABRIC, MODES, is_unknown_field_error, query_shared, smi_output
 from .smi.errors import quoted
 
@@ -74,6 +75,8 @@ def read_board(host: Host) -> Board:
 
 def switches(host: Host) -> tuple[str, ...]:
     """Return the PCI addresses of NVSwitches from the bus, or from the driver if the bus shows none."""
+    if is_lxc_guest(host):  # the hypervisor runs Fabric Manager
+        return ()
     return tuple(pci.switches(host)) or host.names(SWITCHES)
 
 

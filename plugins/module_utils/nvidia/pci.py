@@ -11,7 +11,9 @@ from ..engine.host import Host
 from ..errors import StepFailed
 from ..formats.pci_address import kernel_address
 from .chips import PciGpu
+from .driver import driver_gpus, loaded_driver
 from .gpu import Gpu
+from .lxc import is_guest_without_gpu, is_lxc_guest
 
 BUS = "/sys/bus/pci/devices"
 VFIO_SCRIPT = "/etc/bcd-vfio.sh"  # exists while the vfio unit has a GPU, and any account can see it
@@ -81,11 +83,21 @@ def _parse_device_id(text: str, path: str) -> int:
 def list_display_devices(host: Host) -> list[tuple[str, str, str]]:
     """Return the address, raw device id and bound driver ("" if none) of each NVIDIA GPU."""
     devices = []
-    for address in _find_devices(host, NVIDIA, DISPLAY):
+    for address in _own_gpus(host, _find_devices(host, NVIDIA, DISPLAY)):
         device = host.read(f"{BUS}/{address}/device")
         if device is not None:  # otherwise the device has just been removed
             devices.append((address, device, (host.link(f"{BUS}/{address}/driver") or "").rpartition("/")[2]))
     return devices
+
+
+def _own_gpus(host: Host, addresses: list[str]) -> list[str]:
+    """Leave out the GPUs that an LXC guest sees, but was not given. Only a loaded driver shows which those are."""
+    if is_guest_without_gpu(host):
+        return []
+    if not (is_lxc_guest(host) and loaded_driver(host)):
+        return addresses
+    given = {kernel_address(gpu.pci) for gpu in driver_gpus(host)}
+    return [address for address in addresses if address in given]
 
 
 def switches(host: Host) -> list[str]:
@@ -95,6 +107,8 @@ def switches(host: Host) -> list[str]:
 
 def managers(host: Host) -> list[str]:
     """Return the addresses of the InfiniBand devices that manage NVLink 5 switches. Only root can read the mark."""
+    if is_lxc_guest(host):
+        return []
     return [
         name
         for name in _find_devices(host, MELLANOX, NETWORK)

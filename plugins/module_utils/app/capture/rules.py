@@ -42,6 +42,7 @@ FILES: Rules = (
     (r"/proc/\w+/(comm|cgroup|limits|stat|status|uid_map)", everything),
     (r"/lib/modules/.*|/boot/config-.*|/var/lib/dpkg/info/.*\.list|/etc/driverctl\.d/.*", everything),
     (r"/etc/(machine-id|kernel/entry-token|tuned/active_profile)|/run/.*docker\.pid|.*/dra_manager_state", everything),
+    (r"/run/systemd/container", everything),
     (r"/(etc|usr/lib)/os-release", with_keys("ID|ID_LIKE|\\w*NAME|VERSION\\w*|\\w+_ID")),
     (r"/var/lib/dpkg/(status|updates/\d+)", matching(r"^Package: (linux-image|proxmox-kernel)-.*\nStatus: .*")),
     (r"/var/lib/dkms/.*/make\.log", matching(r" for kernel \S+ ")),

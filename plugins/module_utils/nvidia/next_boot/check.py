@@ -20,6 +20,7 @@ from ...system.boot.menu import Entry
 from ...system.boot.next_kernel import booted_grub_entry, default_entry, release_in
 from ...system.kernel import modules
 from ...system.kernel.modules import running_release
+from ..lxc import is_lxc_guest
 
 LOADED = "/proc/driver/nvidia/version"
 DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
@@ -56,6 +57,8 @@ def check_next_boot(host: Host, is_quick: bool = False) -> NextBoot:
 
     With `is_quick`, files are enough evidence that the boot works, and programs run only to confirm a doubt.
     """
+    if is_lxc_guest(host):  # it boots no kernel
+        return NextBoot()
     if is_quick and (entry := booted_grub_entry(host) or _presumed_entry(host)):
         answer = check_entry(host, entry, is_quick=True)
         if not answer.problems:
@@ -139,6 +142,8 @@ def _check_unknown_kernel(host: Host) -> NextBoot:
 
 def needs_module(host: Host) -> bool:
     """Return whether the host uses an NVIDIA module from its own disk, or has a driver and is configured to."""
+    if is_lxc_guest(host):
+        return False
     if host.exists(LOADED):
         return not host.exists(DRIVER_CONTAINER)
     from .. import pci

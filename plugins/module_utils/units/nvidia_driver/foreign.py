@@ -14,11 +14,13 @@ from ...engine.outcome import Pending
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import LIBRARY_FOLDERS, OPEN
 from ...nvidia.kernel_lock import is_prebuilt, uses_dkms
+from ...nvidia.lxc import is_lxc_guest
 from ...system.distribution import Distribution
 from ...system.packages.model import Packages, is_driver_version
 from .settings import Settings
 from .target import UNINSTALLER, ModuleFile, Target
 
+OF_HYPERVISOR = "This is an LXC guest, whose kernel module is the hypervisor's."
 VGPU_DAEMONS = ("/usr/bin/nvidia-gridd", "/usr/bin/nvidia-vgpu-mgr")  # of a guest, and of a hypervisor
 VGPU_PACKAGES = ("nvidia-linux-grid", "nvidia-vgpu")
 NVIDIAS_RPMS = re.compile(r"nvidia-driver.*|libnvidia-ml")  # RPM Fusion and ELRepo have the libraries under other names
@@ -56,6 +58,9 @@ def foreign_driver(host: Host, packages: Packages, library: str | None, module: 
 
 def _identify(host: Host, packages: Packages, library: str | None, module: ModuleFile | None) -> Foreign | None:
     names = [name for name, package in packages.installed.items() if is_driver_version(package.version)]
+    if is_lxc_guest(host):
+        replacing = "Change it there, and then install the libraries of that version here."
+        return Foreign(OF_HYPERVISOR, replacing, is_lockable=bool(names) and not host.exists(UNINSTALLER))
     vgpu_packages = [name for name in names if name.startswith(VGPU_PACKAGES)]
     evidence = list(vgpu_packages)
     from_run_file = host.exists(UNINSTALLER)

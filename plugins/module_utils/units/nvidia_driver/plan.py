@@ -28,6 +28,7 @@ from .companions import restore_enablement
 from .components import plan_components
 from .foreign import describe_ignored, unmet_settings
 from .headers import FIRST_INSTALL, plan_headers
+from .lxc_guest import plan_guest
 from .needrestart import plan_needrestart, plan_needrestart_removal
 from .packages import unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
@@ -59,6 +60,9 @@ from .upkeep import (
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Plan the packages, then the loaded driver, then its device nodes and services."""
+    if observed.is_lxc_guest and observed.installation:
+        planned = plan_guest(settings, observed, observed.installation, history)
+        return with_branch(planned, observed.auto, None, history) if observed.auto else planned
     planned = _plan(settings, observed, history)
     planned = planned._replace(pending=tuple(with_way_back(wait, settings, observed) for wait in planned.pending))
     if observed.foreign:

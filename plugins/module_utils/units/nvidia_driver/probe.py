@@ -17,6 +17,7 @@ from ...nvidia.chips import PciGpu
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, PROPRIETARY, driver_gpus, library_version, loaded_driver
 from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
+from ...nvidia.lxc import is_lxc_guest
 from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
 from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
@@ -51,7 +52,7 @@ from ...tenants.model import Kind
 from ...tenants.table import Action, kinds_for
 from ...tenants.waivers import read_waivers
 from .archive_pin import probe_pin
-from .auto import choose_branch, deciding_gpus, keep_driver
+from .auto import AutoBranch, choose_branch, deciding_gpus, keep_driver
 from .choice import Installation
 from .companions import has_stray_service, is_unfinished, probe_companions
 from .components import missing_components, missing_defaults
@@ -77,6 +78,7 @@ from .upkeep import (
     parse_permissions,
     required_nodes,
 )
+from .vgpu_guest import refuse_vgpu_guest
 
 MODULE_GLOBS = ("*nvidia*dkms*", "linux-modules-nvidia-*", "kmod-nvidia*")
 PACKAGER_GLOBS = ("nvidia-kernel-*", "libnvidia-compute*")  # with those, they show whose the driver is
@@ -88,6 +90,8 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     """Read the driver, its package source and the kernels that may boot next."""
     if settings is not None:
         gpu_operator.refuse_beside(host, gpu_operator.DRIVER, NVIDIA_DRIVER)
+        if is_lxc_guest(host) and not host.is_image and gpus(host):
+            return _probe_guest(host, settings, history)
     observed = _probe_driver(host, settings, history)
     if observed.known_after:
         return _with_predicted_kernels(host, settings, observed, history)
@@ -98,12 +102,30 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     return _with_source_and_kernels(host, settings, observed, history)
 
 
+def _probe_guest(host: Host, settings: Settings, history: History) -> State:
+    """Read the hypervisor's driver, and an LXC guest's libraries and their packages."""
+    loaded = loaded_driver(host)
+    observed = State(
+        gpus(host),
+        loaded,
+        read_module_file(host),
+        library_version(host),
+        _read_in_tree_drivers(host),
+        is_lxc_guest=True,
+    )
+    if settings.branch == AUTO:
+        observed = observed._replace(auto=keep_driver(host, loaded, None, None) or AutoBranch(""))
+    return observed._replace(installation=_read_installation(host, NVIDIA_DRIVER, observed, history))
+
+
 def _with_source_and_kernels(host: Host, settings: Settings, observed: State, history: History) -> State:
     target, _notes = target_of(settings, observed)
     installed = is_installed(target, observed)
     installation = observed.installation
     if observed.foreign and observed.foreign.is_repackaged:  # NVIDIA's repository would compete with its packages
         return observed
+    if installation and not (installed or installation.foreign):
+        refuse_vgpu_guest(host, host_gpus(observed.gpus))
     request = None
     if settings.repository is not None:
         on_disk = None
@@ -362,8 +384,11 @@ def _existing_uvm_nodes(host: Host) -> tuple[str, ...]:
 def read_module_file(host: Host) -> ModuleFile | None:
     """Return the module file that modprobe would load into the running kernel, or None if there is none.
 
-    Raise StepFailed if modinfo is not installed.
+    In an LXC guest, the loaded module stands for the hypervisor's file. Raise StepFailed if modinfo is not installed.
     """
+    if is_lxc_guest(host) and not host.is_image:
+        loaded = loaded_driver(host)
+        return ModuleFile(*loaded) if loaded else None
     kernel = running_release(host)
     for name in driver.module_file_names(host, MODULE_NAMES):
         answer = host.ask(("modinfo", "-k", kernel, name))

@@ -70,6 +70,7 @@ class State(NamedTuple):
     packaged_flavour: str = ""  # of the installed packages; read only if the running kernel has no module
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows
     other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
+    is_lxc_guest: bool = False  # then only the driver, `installation` and `auto` are read
 
     @property
     def foreign(self) -> Foreign | None:

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from typing import NamedTuple
 
@@ -19,6 +20,7 @@ from ..system.packages.backends import backend_for
 from ..system.packages.index import offers_query
 from ..system.packages.locks import managed_locks, recorded_names, unlock_command
 from ..system.packages.model import Packages, is_driver_version, upstream, version_key
+from ..system.packages.transitional import Asker
 from .kernel_lock import (
     IMAGES,
     PREBUILT,
@@ -71,7 +73,7 @@ def report_kernel_lock(builder: PlanBuilder, packages: Packages, last: LastCheck
     waiting = last.waiting
     if waiting is None:
         answer = history.ask(query)
-        waiting = _describe_waiting(packages, answer, advice)
+        waiting = _describe_waiting(packages, answer, advice, history.ask)
         if last.stamp and answer.rc == 0:
             builder.add(record(CHECKED, last.stamp + waiting))
     if waiting:
@@ -90,7 +92,7 @@ def waiting_kernel(host: Host) -> str:
     if not query:
         return ""
     advice = _way_out(packages, StateFiles(host).applied())
-    return _describe_waiting(packages, host.ask(query), advice)
+    return _describe_waiting(packages, host.ask(query), advice, host.ask)
 
 
 def _waiting_query(packages: Packages) -> tuple[str, ...]:
@@ -100,7 +102,7 @@ def _waiting_query(packages: Packages) -> tuple[str, ...]:
     return offers_query(packages.manager, names, every=False) if names else ()
 
 
-def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
+def _describe_waiting(packages: Packages, answer: Answer, advice: str, ask: Asker) -> str:
     backend = backend_for(packages.manager)
     if answer.rc not in backend.nothing:
         refresh = " ".join(backend.refresh)
@@ -109,8 +111,25 @@ def _describe_waiting(packages: Packages, answer: Answer, advice: str) -> str:
     newer = [version for name, version in offered if version_key(version) > version_key(packages.version(name))]
     if not newer:
         return ""
+    advice = describe_lagging_kmod(packages, ask) or advice
     cause = "the driver's lock" if is_prebuilt(packages.installed) else "holdKernel"
     return f"Kernel {max(newer, key=version_key)} and its security fixes are kept back by {cause}. {advice}"
+
+
+def describe_lagging_kmod(packages: Packages, ask: Asker) -> str:
+    """Say so if the newest kernel lacks a precompiled kmod of the installed branch and flavour, or return ""."""
+    kmods = [name for name in packages.installed if PRECOMPILED.fullmatch(name)]
+    if not kmods:
+        return ""
+    prefix = max(kmods, key=version_key).partition(".")[0]  # of kmod-nvidia-580.95.05-5.14.0-570.12.1
+    backend = backend_for(packages.manager)
+    answer = ask(offers_query(packages.manager, ("kernel-core", f"{prefix}.*"), every=False))
+    offered = backend.read_offers(answer.out) if answer.rc in backend.nothing else ()
+    newest = max((version for name, version in offered if name == "kernel-core"), key=version_key, default="")
+    kernel = re.sub(r"\.el\d.*", "", newest)
+    if not kernel or any(name.endswith(f"-{kernel}") for name in (*kmods, *(offer.name for offer in offered))):
+        return ""
+    return f"Kernel {newest} waits for NVIDIA, which has no precompiled kmod for it yet. Run patch again in a few days."
 
 
 def _way_out(packages: Packages, units: Collection[str]) -> str:

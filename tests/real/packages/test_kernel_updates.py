@@ -9,7 +9,11 @@ import re
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import read_updates
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.advice import describe_module
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.real.packages import test_stock_images
 from tests.real.packages.hosts import DRIVER, administer, converge
@@ -148,6 +152,35 @@ def test_dnf_keeps_the_kernel_back_for_a_locked_prebuilt_driver(stock, kind):
         assert host.real.locked() == set()
         host.update_system()
         assert_boots_a_new_kernel(host, NEWER)
+
+
+def test_a_kernel_waits_for_nvidias_precompiled_kmod(stock):
+    host, units = stock("rocky", without=("main",)), {"nvidia-driver": {"branch": "auto", "hold": True}}
+    host.real.enable("precompiled-old")
+    administer(host, "dnf -y install nvidia-driver-cuda")
+    host.boot()
+    host.real.enable("main")
+    administer(host, "dnf makecache")
+
+    warnings = str(converge_all(host, units))
+    updates = read_updates(host, StateFiles(host), Scope(), refreshes=True, downloads=False, is_preview=False)
+
+    for advice in (warnings, str(updates["left_out"])):
+        assert f"Kernel {NEXT_KERNEL} waits for NVIDIA" in advice
+        assert "hold: false" not in advice
+
+
+@matrix
+def test_a_kernel_that_came_before_its_precompiled_kmod_is_said_to_wait(stock):
+    host = stock("rocky")
+    host.real.enable("precompiled-old")
+    administer(host, "dnf -y install nvidia-driver-cuda")
+    host.update_system()
+
+    [advice] = describe_module(host, f"{NEXT_KERNEL}.x86_64", "", NEW).values()
+
+    assert f"Kernel {NEXT_KERNEL} waits for NVIDIA" in advice
+    assert f"grubby --set-default /boot/vmlinuz-{host.release}" in advice
 
 
 @on(matrix=["el10", "fedora", "sles"])

@@ -51,7 +51,7 @@ def in_service(make_site, settings, secure_boot=False):
     site.host.real.select_solver3()
     if not settings.get("hold"):  # Fabric Manager would lock the driver
         site.host.remove_nvswitches()
-    test_year.converge(site, units(settings))
+    test_year.converge(site, units({**settings, "branch": "580"}))
     site.host.retire_branch(1)
     site.host.shell("apt-get update")
     return site
@@ -64,6 +64,8 @@ def in_service(make_site, settings, secure_boot=False):
         pytest.param({"branch": "580"}, False, id="dkms", marks=matrix),
         pytest.param({"branch": "580", "hold": True}, True, id="prebuilt, held", marks=matrix),
         pytest.param({"branch": "580", "hold": True}, False, id="dkms, held", marks=matrix),
+        pytest.param({"branch": "auto", "hold": True}, True, id="prebuilt, auto", marks=matrix),
+        pytest.param({"branch": "auto", "hold": True}, False, id="dkms, auto", marks=matrix),
     ],
 )
 def test_a_working_driver_stays_until_the_advised_rollout(make_site, settings, secure_boot):

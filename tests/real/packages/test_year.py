@@ -19,7 +19,7 @@ from tests.real.packages.moving_archives import BRANCHES, CUDA_PACKAGES, YEAR, d
 from tests.real.packages.site_repository import install, lock, offer, publish_phased
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.host import NAME
-from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.maintenance import assert_done, edit_as_advised
 from tests.unit.lived_in.playbooks import Site
 from tests.updates import update_driver, update_system
 
@@ -227,6 +227,34 @@ def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_s
     assert_done(patch_day(site, 4, update_driver=True))
     assert host.release == kernel_of("ubuntu", 4)
     assert left_out(host) == {}
+
+
+@pytest.mark.parametrize(
+    "name", ["debian", *(pytest.param(name, marks=pytest.mark.matrix) for name in ("ubuntu", "rocky"))]
+)
+def test_the_advice_leads_from_a_bad_driver_to_the_good_one_and_on_to_the_fixed_one(make_site, name):
+    site = make_site(name)
+    host = site.host
+    readme = {"branch": "auto", "hold": True, "repository": host.mirror()}
+    units = {"nvidia-driver": readme, "fabric-manager": {}}
+    converge(site, units)
+    good, bad, fixed = (driver_of(host.machine.loaded.partition(".")[0], month) for month in (0, 1, 4))
+    host.machine.cards[0].cuda = f"46@{bad}"
+
+    failure = patch_day(site, 1, bcd_converge_units=units).stats["failed"][NAME]
+    units["nvidia-driver"] = edit_as_advised(readme, failure)
+    assert not site.run("rollout", section=units).has_failed
+    assert site.run("patch", bcd_converge_units=units).stats["proved"] == [NAME]
+    assert_healthy(host, good)
+
+    host.begin_month(4)
+    preview = site.run("patch", check=True, bcd_converge_units=units).printed
+    assert f"Driver {fixed} is kept back" in preview
+    units["nvidia-driver"] = edit_as_advised(units["nvidia-driver"], preview)
+    assert units["nvidia-driver"] == readme
+    converge(site, units)
+    assert_done(site.run("patch", bcd_converge_units=units))
+    assert_healthy(host, fixed)
 
 
 @pytest.mark.matrix

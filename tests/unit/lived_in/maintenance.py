@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.stability import (
@@ -73,3 +74,9 @@ def assert_works(site, before):
     assert host.faults() == []
     assert host.site_state() == before
     assert site.admin.leaks() == set()
+
+
+def edit_as_advised(settings, message):
+    """Return a unit's settings after the message's "set KEY: VALUE instead of OTHER"."""
+    key, value, other = re.search(r"set (\w+): (\S+) instead of (\w+)", message).groups()
+    return {**{name: it for name, it in settings.items() if name != other}, key: value}

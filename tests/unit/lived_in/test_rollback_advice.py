@@ -26,7 +26,7 @@ from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.lived_in.host import NAME
-from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.maintenance import assert_done, edit_as_advised
 from tests.unit.lived_in.system_update import (
     DRIVER_UPDATES,
     MENU,
@@ -243,7 +243,7 @@ def test_a_bad_driver_goes_back_with_a_rollout(host, site):
         assert "verify_gpus" not in failure
         assert f"set version: {OLD_DRIVER} instead of branch on nvidia-driver, and run rollout" in failure
 
-    site.run("rollout", section={"nvidia-driver": {**UNITS["nvidia-driver"], "version": OLD_DRIVER}})
+    site.run("rollout", section={"nvidia-driver": edit_as_advised(UNITS["nvidia-driver"], failure)})
     assert site.run("patch").stats["proved"] == [NAME]
 
     publish_openssl(site)

@@ -69,6 +69,13 @@ def units_of(records: StateFiles, writers: Collection[Writer]) -> list[str]:
     return [unit for unit, claims in unit_writers(records).items() if claims.keys() & writers]
 
 
+def writer_of_entry(records: StateFiles, unit: str, name: str) -> Writer | None:
+    """Return who has set an entry of an accepted unit, or None if the unit has no writer."""
+    claims = unit_writers(records).get(unit, {})
+    writers = [writer for writer in WRITERS if writer in claims]
+    return next((writer for writer in writers if name in claims[writer]), next(iter(writers), None))
+
+
 def omitted_units(records: StateFiles) -> list[str]:
     """Return the units whose waiting change the agent leaves alone, because a later section lacks them or it failed."""
     asked = records.accepted_input()

@@ -15,7 +15,11 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...system.boot.kernel_files import installed_initramfs, lacks_image
 from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
+from ...system.kernel.modules import running_release
+from ...system.maintenance.updates import advise_without_kernel
 from ..driver import library_version
+from ..kernel_lock import read_packages
+from ..waiting_kernel import UPDATE_BOTH, describe_adding_driver, describe_lagging_kmod
 from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
@@ -117,13 +121,22 @@ def _install_headers(host: Host, release: str) -> str:
 def _prebuilt_fix(host: Host, release: str, library: str) -> str:
     if host.which("nvidia-uninstall"):
         return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
+    if host.which("dnf") and (lag := _describe_lagging_kmod(host, release)):
+        return lag
     return f"It may need a newer driver than {library}. To install its module, {_update_driver(host, library)}."
+
+
+def _describe_lagging_kmod(host: Host, release: str) -> str:
+    lag = deferred(lambda: describe_lagging_kmod(read_packages(host), host.ask))
+    running = running_release(host)
+    if not (is_known(lag) and lag) or release == running:
+        return ""
+    commands = [f"grubby --set-default /boot/vmlinuz-{running}"]
+    return f"{lag} {advise_without_kernel(release, commands, has_debs=False)}"
 
 
 def _update_driver(host: Host, library: str) -> str:
     """Return the clause that gets this host the newest driver of its branch."""
-    from ..waiting_kernel import UPDATE_BOTH, describe_adding_driver  # only for a broken boot
-
     applied = deferred(StateFiles(host).applied)
     if not is_known(applied) or NVIDIA_DRIVER not in applied:
         return f"{describe_adding_driver(library)}, then {UPDATE_BOTH}"

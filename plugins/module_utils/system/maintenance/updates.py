@@ -69,11 +69,12 @@ class Versions(TypedDict):
     driver: str
 
 
-class _Downloaded(TypedDict, total=False):
+class _Optional(TypedDict, total=False):
     space: dict[str, Any]  # the fields of the `Need` of a downloaded update, if that is known
+    inventory_version: str  # the driver's applied `version`, if it is the inventory's and keeps a newer driver back
 
 
-class Updates(_Downloaded):
+class Updates(_Optional):
     """What an update would do, or has done. The host then has `versions` from its next boot on."""
 
     changes: list[Change]

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -25,7 +26,7 @@ from ..model.options import Options
 from ..model.work import Work
 from .availability import Availability
 from .remedies import HOW_TO_RELEASE, advise, describe_holds
-from .rules import RULES
+from .rules import REFUSALS, RULES, Rule
 from .situation import Moment, Situation
 
 
@@ -67,6 +68,9 @@ def decide(facts: Facts, options: Options, work: Work, moment: Moment, now: floa
     """Return the decision for the preview, or for the start of the host's maintenance."""
     situation = Situation.before_drain(facts, options, work, moment, now)
     blocker = find_blocker(situation)
+    refusal = _first_blocker(situation, REFUSALS)
+    if blocker and refusal and blocker.cause != refusal.cause:  # the host's state may explain it, so that decides
+        blocker = blocker.with_second_cause(refusal)
     finishes_patch = work.reboot.request_reason and work.reboot.open_record
     if blocker and finishes_patch and blocker.code != AWAITS_REBOOT:
         hides_stopped_pool = blocker.effect is Effect.WAIT and options.pool.unattended
@@ -92,8 +96,8 @@ def find_blocker(situation: Situation) -> Blocker | None:
     return blocker
 
 
-def _first_blocker(situation: Situation) -> Blocker | None:
-    for rule in RULES:
+def _first_blocker(situation: Situation, rules: Sequence[Rule] = RULES) -> Blocker | None:
+    for rule in rules:
         if not rule.applies(situation.work, situation.moment):
             continue
         if reason := rule.check(situation):

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The one table of what keeps a host from its work. The first rule that applies gives the host its blocker.
 
-A check returns a `Reason` if its rule applies, and otherwise None.
+A check returns a `Reason` if its rule applies, and otherwise None. No rule hides one of `REFUSALS`: its cause is added.
 
 The preview applies each effect as it stands. Later, the host's sequence has the last word: any blocker fails a
 host that is already changed, a reset stops no pool, and a reboot only skips a host that it cannot reach.
@@ -48,6 +48,11 @@ DISRUPTION = WorkKind.DRAINED_CHANGE | WorkKind.REBOOT | WorkKind.RESET
 CHANGE_OR_ROLLBACK = WorkKind.DRAINED_CHANGE | WorkKind.ROLLBACK
 CHANGE_OR_REBOOT = WorkKind.CHANGE | WorkKind.REBOOT
 
+REFUSALS = (
+    Rule("HostBroken", FAIL, section.plan_failed_because_of_host, WorkKind.PLANNED_CHANGE, always=True),
+    Rule("InvalidInput", ABORT, section.plan_failed_because_of_input, WorkKind.PLANNED_CHANGE, always=True),
+)
+
 RULES = (
     # Does the host answer, and is it still drained?
     Rule("Unreachable", SKIP, history.host_is_unreachable_and_skippable, NEW_WORK, always=True),
@@ -82,8 +87,7 @@ RULES = (
     Rule("TakenOutByOthers", SKIP, schedulers.node_was_cordoned_by_others, NEW_WORK, always=True),
     Rule("OutOfService", SKIP, schedulers.host_would_stay_out_of_service, WorkKind.CHANGE, always=True),
     # A change: can its section be applied?
-    Rule("HostBroken", FAIL, section.plan_failed_because_of_host, WorkKind.PLANNED_CHANGE, always=True),
-    Rule("InvalidInput", ABORT, section.plan_failed_because_of_input, WorkKind.PLANNED_CHANGE, always=True),
+    *REFUSALS,
     Rule("InvalidInput", ABORT, section.needs_join_or_unselected_units, WorkKind.PLANNED_CHANGE, always=True),
     Rule("InvalidInput", ABORT, section.selection_omits_unfinished_change, WorkKind.PLANNED_CHANGE, always=True),
     Rule("RollbackSpecMissing", ABORT, section.change_lacks_rollback_spec, WorkKind.PLANNED_CHANGE),
@@ -123,6 +127,7 @@ RULES = (
     # A reboot: would anything be lost?
     Rule("PackagesUnavailable", WAIT, reboot.timer_waits_for_mirror, WorkKind.PATCH, Moment.PREVIEW),
     Rule("UpdateFailed", FAIL, reboot.update_brings_undeclared_driver, WorkKind.PATCH),
+    Rule("UpdateFailed", FAIL, reboot.update_obeys_undeclared_version, WorkKind.PATCH),
     Rule("UpdateFailed", FAIL, reboot.update_is_refused, WorkKind.PATCH, Moment.PREVIEW),
     Rule(
         "JobsRunning", SKIP, running_work.guest_would_be_lost, WorkKind.REBOOT, Moment.BEFORE_EVICTION | Moment.DRAINED

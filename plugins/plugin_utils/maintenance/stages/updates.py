@@ -11,7 +11,7 @@ from ....module_utils.engine.unit_names import NVIDIA_DRIVER
 from ....module_utils.system.maintenance.state import ROLLOUT, NextRun
 from ....module_utils.system.maintenance.updates import NOT_REQUESTED, LeftOut, Scope, Versions
 from ..decide.patch_result import ONLY_DRIVER, left_by_driver_update
-from ..decide.work.patch import reboot_without_update, refuse_undeclared_driver
+from ..decide.work.patch import reboot_without_update, refuse_undeclared_driver, refuse_undeclared_version
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
 from .assess import plan_units
@@ -39,6 +39,7 @@ def _predict_versions(context: Context) -> Versions | None:
         updates = context.host.current_updates(request.scope, downloads=True)
     except Stop as stop:
         raise Stop(stop.blocker.after_run(_run_before_update(context))) from None
+    stop_if(refuse_undeclared_version(context.options, updates), "UpdateFailed")
     return updates["versions"] if request.scope.updates_system or updates["changes"] else None
 
 

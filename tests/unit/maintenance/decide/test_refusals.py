@@ -10,7 +10,7 @@ import pytest
 from tests.unit.maintenance.support.decisions import decide_change
 from tests.unit.maintenance.support.fleet import FAILURE, Fleet, at, change
 from tests.unit.maintenance.support.machine import CONTAINER, HOLD, JOB, NEW, OLD, POD, XID
-from tests.unit.maintenance.support.probes import probe_result
+from tests.unit.maintenance.support.probes import node, probe_result
 from tests.unit.maintenance.support.results import WRITE, options, planned, unit
 
 REQUEST = {"request": "2026-12"}
@@ -141,3 +141,13 @@ def test_a_change_that_would_leave_a_mismatch_waits_for_the_reboot():
     plan = planned(unit("sysctl", {**WRITE, "disruption": "gpu"}))
 
     assert decide_change(probe, plan, options()).blocker.code == "DriverMismatch"
+
+
+def test_a_cordon_does_not_hide_that_the_settings_are_refused():
+    plan = planned(unit(reason="Refused", msg="nvidia-driver: Invalid branch."))
+
+    decision = decide_change(probe_result(node=node(cordoned_by="other")), plan, options())
+
+    assert decision.is_due
+    assert decision.code == "OutOfService"
+    assert "Invalid branch" in decision.blocker.message

@@ -23,12 +23,12 @@ from ....formats.command_output import on_one_line
 from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
-from ....nvidia.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver
+from ....nvidia.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver, describe_lagging_kmod
 from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ....system.packages.index import refresh
 from ....system.packages.locks import foreign_locks
 from ....system.packages.mirror import download_packages, fetch_error
-from ....system.packages.model import Transaction, combined, is_driver_version, version_key
+from ....system.packages.model import Packages, Transaction, combined, is_driver_version, version_key
 from ....system.packages.overrides import RefreshedHost
 from ....system.packages.upgrade import upgrade_for
 from ....units.nvidia_driver.choice import Installation, newest_choice
@@ -60,6 +60,7 @@ class DriverUpdate(NamedTuple):
     kernel_advice: str = NO_MODULE_YET
     obstacle: StepFailed | None = None  # why the driver cannot follow, for a scope that requires it
     prebuilt_for: str = ""  # the kernel of the prebuilt module
+    pinned: str = ""  # the setting `version`, if it keeps a newer driver back
 
 
 class NotUpdatable(StepFailed):
@@ -70,8 +71,9 @@ class NotUpdatable(StepFailed):
         self.omission = omission
 
 
-def _precompiled() -> NotUpdatable:
-    return NotUpdatable(UNIT_LOCK, "bcd installs no precompiled kmod.", fix=f"To update it, {UPDATE_PRECOMPILED}.")
+def _precompiled(packages: Packages, history: History) -> NotUpdatable:
+    fix = describe_lagging_kmod(packages, history.ask) or f"To update it, {UPDATE_PRECOMPILED}."
+    return NotUpdatable(UNIT_LOCK, "bcd installs no precompiled kmod.", fix=fix)
 
 
 def _foreign(driver: Foreign) -> NotUpdatable:
@@ -191,7 +193,7 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     packages = observed.installation.packages
     driver = [name for name in packages.installed if is_driver_version(packages.version(name))]
     if any(map(PRECOMPILED.fullmatch, driver)) and not any(packages.installed[name].held for name in driver):
-        return DriverUpdate(obstacle=_precompiled())  # the system's update moves it
+        return DriverUpdate(obstacle=_precompiled(packages, history))  # the system's update moves it
     try:
         plan = _plan(settings, observed._replace(kernel_lock=None), history)
     except NotUpdatable as error:
@@ -199,12 +201,33 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     if failures := [step.text for step in plan.steps if step.kind == "fail"]:
         is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
         return _omitted(SITE if is_locked else CONFLICT, StepFailed(failures[0]))
+    newer = _newer_than_version(settings, observed, history)
     return DriverUpdate(
         is_possible=True,
         transaction=reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction()),
         downloads=[step.download for step in plan.steps if step.download],
         prebuilt_for=plan.extra_results["prebuilt_for"],
+        left_out=[_kept_by_version(settings.version, newer)] if newer else (),
+        pinned=settings.version if newer else "",
     )
+
+
+def _newer_than_version(settings: Settings, observed: State, history: History) -> str:
+    """Return the driver that an update would install if the settings had no `version`, or "" for the same."""
+    if not (settings.version and observed.installation):
+        return ""
+    target, _notes = target_of(settings, observed)
+    target = target._replace(version="", is_update=True, allow_new_kernel=True)
+    choice = newest_choice(target, observed.installation, history)
+    return choice.version if choice and version_key(choice.version) > version_key(settings.version) else ""
+
+
+def _kept_by_version(version: str, newer: str) -> LeftOut:
+    message = (
+        f"Driver {newer} is kept back by version: {version}. To get it, set branch: auto instead of version on "
+        f"{NVIDIA_DRIVER}, and run converge and patch."
+    )
+    return LeftOut(cause=UNIT_LOCK, packages=[], message=message)
 
 
 def _plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -224,7 +247,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         raise NotUpdatable(UNIT_LOCK, observed.auto.reason)
     target = target._replace(is_update=True, allow_new_kernel=True)
     installation = observed.installation._replace(companions=observed.companions)
-    _require_updatable(target, installation)
+    _require_updatable(target, installation, history)
     choice = newest_choice(target, installation, history)
     if is_prebuilt(installation.packages.installed):
         builder.add_result("prebuilt_for", (choice and choice.new_kernel) or installation.release)
@@ -243,11 +266,11 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
-def _require_updatable(target: Target, installation: Installation) -> None:
+def _require_updatable(target: Target, installation: Installation, history: History) -> None:
     if installation.foreign:
         raise _foreign(installation.foreign)
     if any(map(PRECOMPILED.fullmatch, installation.packages.installed)):
-        raise _precompiled()
+        raise _precompiled(installation.packages, history)
     flavour = installation.on_disk.flavour if installation.on_disk else target.flavour
     if installation.library and not target.accepts(installation.library, flavour):
         raise NotUpdatable(

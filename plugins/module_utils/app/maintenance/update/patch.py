@@ -25,6 +25,7 @@ from ....system.packages.space import Need, require_space, require_space_again
 from ....system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ....system.packages.upgrade_resolver import Resolver, resolver_for
 from ....units.nvidia_driver.settings import AUTO
+from ...run.writers import writer_of_entry
 from . import reading, system
 from .boot_space import initramfs_size, require_boot_space
 from .branch import explain_driver, keep_branch
@@ -79,6 +80,8 @@ def read_updates(
                 require_space_again(host.ask, need)
                 forecast.updates["space"] = need._asdict()
     forecast.updates["warnings"] += problems
+    if forecast.driver.pinned and writer_of_entry(records, NVIDIA_DRIVER, "version") in ("inventory", "fleet", None):
+        forecast.updates["inventory_version"] = forecast.driver.pinned
     versions = forecast.updates["versions"]
     versions["kernel"] = kernel_to_boot(host, observed, versions["kernel"], scope.exclude, transaction.incoming)
     _add_removals(forecast.updates, forecast.old_kernels.packages)

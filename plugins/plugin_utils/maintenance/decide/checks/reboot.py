@@ -13,7 +13,7 @@ from .....module_utils.tenants.waivers import Waivers
 from ...model.blocker import PACKAGES_UNAVAILABLE, Reason, Remedy
 from ..remedies import describe_owners, describe_users
 from ..situation import Moment, Situation
-from ..work.patch import reboot_without_update, refuse_undeclared_driver
+from ..work.patch import reboot_without_update, refuse_undeclared_driver, refuse_undeclared_version
 
 
 def host_has_hold_or_vm(situation: Situation) -> Reason | None:
@@ -85,6 +85,11 @@ def update_brings_undeclared_driver(situation: Situation) -> Reason | None:
     updates = situation.work.reboot.reading.updates
     driver = updates["versions"]["driver"] if updates else ""
     return refuse_undeclared_driver(situation.facts, situation.options, driver)
+
+
+def update_obeys_undeclared_version(situation: Situation) -> Reason | None:
+    """The host has not applied the deletion of its `version`, so the update would leave the driver out."""
+    return refuse_undeclared_version(situation.options, situation.work.reboot.reading.updates)
 
 
 def timer_waits_for_mirror(situation: Situation) -> Reason | None:

@@ -5,14 +5,16 @@
 
 from __future__ import annotations
 
-from .....module_utils.engine.results import SectionResult
-from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT
+from collections.abc import Sequence
+
+from .....module_utils.engine.results import SectionResult, UnitResult
+from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.state import ROLLOUT, Maintenance, Need, Phase
 from ....roles.maintenance_settings import ChangeOptions
 from ...model.facts import Facts, RolloutRecord
 from ...model.options import Options
-from ...model.results import Result, selected_units
+from ...model.results import Result, pass_error, selected_units
 from ...model.work import Change, UnfinishedWork, Work, WorkKind
 from ..availability import Availability, is_out_for_a_change, read_availability
 from .pause import plan_pause, with_all_containers
@@ -27,7 +29,8 @@ def find_change(
     availability = read_availability(facts, options.drain, WorkKind.CHANGE)
     units = selected_units(plan, options.section.only)
     changes_driver = any(map(replaces_driver, units))
-    unfinished_work = _unfinished_work(facts, options.change, availability, changes_driver=changes_driver)
+    is_refused = bool(plan) and _is_refused(plan, units)
+    unfinished_work = _unfinished_work(facts, options.change, availability, changes_driver=changes_driver or is_refused)
     change = Change(
         plan,
         units,
@@ -40,7 +43,7 @@ def find_change(
     pause = plan_pause(facts, options)
     if CONTAINER_TOOLKIT in change.needs.waiting and pause.covers_workloads:
         pause = with_all_containers(pause, facts.users)
-    has_work = bool(open_items(units))
+    has_work = bool(open_items(units)) or is_refused
     is_unfinished = _is_unfinished(facts.stored.rollout, options.change, availability, unfinished_work)
     is_due = options.section.is_given and (has_work or is_unfinished)
     return Work(_kinds(change, availability), is_due, unfinished_work, pause, change=change)
@@ -49,6 +52,12 @@ def find_change(
 def has_uncleared_failure(record: RolloutRecord, change: ChangeOptions) -> bool:
     """Return whether an earlier rollout has failed on the host, and this one is no retry."""
     return record.phase in (phases.FAILED, phases.ROLLING_BACK, phases.ROLLED_BACK) and not change.retry
+
+
+def _is_refused(plan: SectionResult, units: Sequence[UnitResult]) -> bool:
+    """Return whether the plan has failed, so that it does not show whether the section changes the driver."""
+    reasons = {unit["unit"]: unit["reason"] for unit in units if "reason" in unit}
+    return bool(pass_error(plan)) or NVIDIA_DRIVER in reasons or "Refused" in reasons.values()
 
 
 def _kinds(change: Change, availability: Availability) -> WorkKind:

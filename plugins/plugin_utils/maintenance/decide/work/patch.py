@@ -32,7 +32,7 @@ from .reboot import (
 def find_patch(facts: Facts, options: Options, *, repeats_reboot: bool = False, reading: Reading = NO_READING) -> Work:
     """Return the patch playbook's work on a host. `repeats_reboot` says that its units' last reboot was not enough."""
     request = patch_request(facts, options)
-    due = _patch_reason(facts, request, reading)
+    due = _patch_reason(facts, options, request, reading)
     reboot = read_reboot(facts, options, request, repeats_reboot=repeats_reboot, due=due)
     return reboot_work(facts, options, reboot._replace(reading=reading), _drain_settings(request, options))
 
@@ -75,7 +75,7 @@ def is_before_cutoff(facts: Facts, request: Request) -> bool:
     return facts.is_probed and request.has_patch and patched_at < request.cutoff
 
 
-def _patch_reason(facts: Facts, request: Request, reading: Reading) -> str:
+def _patch_reason(facts: Facts, options: Options, request: Request, reading: Reading) -> str:
     """Return why the host is due, or ""."""
     if not is_before_cutoff(facts, request) or _takes_only_its_request(request):
         return ""
@@ -85,7 +85,7 @@ def _patch_reason(facts: Facts, request: Request, reading: Reading) -> str:
         return ""
     if updates is None:  # the site's tasks install them, or the reading has failed
         return "Its patch is due."
-    if any(change["new"] for change in updates["changes"]):
+    if any(change["new"] for change in updates["changes"]) or refuse_undeclared_version(options, updates):
         return "It has updates to install."
     return sentences(*(text for cause, text in reboot_causes(facts).items() if cause != HEALTH_CAUSE))
 
@@ -109,7 +109,7 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
     if driver in ("", installed):
         return None
     version = options.section.declared_driver.get("version")
-    branch = str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
+    branch = _declared_branch(options)
     if version and version != driver:
         setting = f"version {version}"
     elif branch.isdecimal() and driver.partition(".")[0] not in (branch, installed.partition(".")[0]):
@@ -121,6 +121,27 @@ def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Rea
         "Apply that first with the playbook rollout, or change it.",
         Remedy(first_run=NextRun(ROLLOUT)),
     )
+
+
+def refuse_undeclared_version(options: Options, updates: Updates | None) -> Reason | None:
+    """Return why a patch may not go on, if a `version` that the inventory no longer has keeps a driver back."""
+    applied = updates.get("inventory_version") if updates else ""
+    declared = options.section.declared_driver
+    version = declared.get("version")
+    if not (applied and declared) or version == applied:
+        return None
+    branch = _declared_branch(options)
+    is_other_driver = version or (branch.isdecimal() and branch != applied.partition(".")[0])
+    playbook = ROLLOUT if is_other_driver else "converge"
+    return Reason(
+        f"The host keeps its driver at version {applied}, which the inventory no longer has.",
+        f"Apply the inventory first with the playbook {playbook}.",
+        Remedy(first_run=NextRun(playbook)),
+    )
+
+
+def _declared_branch(options: Options) -> str:
+    return str(options.section.declared_driver.get("branch") or "").lstrip("Rr")
 
 
 def reboot_without_update(facts: Facts, reboot: Reboot) -> NextRun | None:

@@ -53,7 +53,7 @@ def test_a_limited_run_includes_the_changed_host_that_has_since_failed(life):
 
 def test_the_command_that_converge_prints_cancels_a_reverted_change():
     with ExitStack() as stack:
-        life = Life("docker", ("pair",), stack, print)
+        life = Life("docker", ("pair", "spares-servers"), stack, print)
         earlier = life.inventory.units
         life.inventory.set("nvidia-driver", {"branch": "595"})
         assert life.run(f"{PREFIX}rollout").reasons == {"gpu-01": "GpuInUse", "gpu-02": "GpuInUse"}

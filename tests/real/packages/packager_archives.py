@@ -18,6 +18,7 @@ from tests.unit.fakes import driver_archives
 from tests.unit.fakes.driver_archives import R570, R580, VERSIONS, nvidia_repository, retired_driver, ubuntu_archive
 
 SUCCESSORS = {R570: "580", R580: "595"}
+TOOLKIT = driver_archives.Deb("cuda-toolkit-13-0", "13.0.2-1")  # it depends on no driver
 
 
 def publish(host, *versions, retired=()):
@@ -50,10 +51,12 @@ def archives():
                 builder.build("nvidia/rpm", f"{version}-1", {fabric_manager(version): []})
             for version, successor in SUCCESSORS.items():
                 write_debs(out / "ubuntu" / f"{version}-retired", retired_driver(version, successor))
-            write_debs(out / "nvidia/ubuntu", nvidia_repository(VERSIONS))
+            write_debs(out / "nvidia/ubuntu", [*nvidia_repository(VERSIONS), TOOLKIT])
             index = (out / "nvidia/ubuntu/Packages").read_bytes()
             digest = f"SHA256:\n {hashlib.sha256(index).hexdigest()} {len(index)} Packages\n"
-            (out / "nvidia/ubuntu/Release").write_text(f"Date: Thu, 01 Jan 2026 00:00:00 UTC\n{digest}")
+            (out / "nvidia/ubuntu/Release").write_text(
+                f"Label: NVIDIA CUDA\nDate: Thu, 01 Jan 2026 00:00:00 UTC\n{digest}"
+            )
             builder.chroot.check("sh", "-ec", stock_archives.SIGN)
             builder.add_streams("nvidia/rpm", VERSIONS)
             shutil.copytree(out, folder, dirs_exist_ok=True)

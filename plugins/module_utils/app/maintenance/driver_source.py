@@ -53,13 +53,17 @@ from .temporary_source import raise_failure, temporary_source
 
 
 class Rollback(NamedTuple):
-    """The driver to return to. With `may_substitute`, its branch's newest will do, unless that is the `new_driver`."""
+    """The driver to return to. With `may_substitute`, its branch's newest will do, unless that is the `new_driver`.
+
+    With `keeps_packager`, another packager's build will not do.
+    """
 
     version: str
     flavour: str
     packager: str = ""
     may_substitute: bool = False
     new_driver: str = ""
+    keeps_packager: bool = False
 
     @property
     def is_open(self) -> bool:
@@ -88,7 +92,9 @@ def _choose_rollback(request: Rollback, observed: State, history: History) -> Ch
     packages = observed.packages
     branch = branch_of(request.version)
     before = versions_before_change(packages, history)
-    sets = continuing_sets(packages.distribution, before, branch, request.is_open, observed.kernel, observed.signed)
+    sets = continuing_sets(
+        packages.distribution, before, branch, request.is_open, observed.kernel, observed.signed, (request.packager,)
+    )
     names = candidate_names(sets, kernel_images(packages))
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets))
 
@@ -104,7 +110,7 @@ def _choose_rollback(request: Rollback, observed: State, history: History) -> Ch
     newest = best(own, "") if request.may_substitute else None
     if newest and newest.version != request.new_driver:
         return newest
-    return best(sets, request.version)
+    return None if request.keeps_packager else best(sets, request.version)
 
 
 def _plan_choice(request: Rollback, observed: State, history: History) -> Plan:

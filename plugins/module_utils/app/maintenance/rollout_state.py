@@ -45,7 +45,7 @@ from .driver_source import require_source
 from .merged_settings import merged_settings
 from .rollback.driver import choose_driver, describe_choice, read_packager
 from .rollback.pinning import read_pinning
-from .rollback.section import roll_back, unpin
+from .rollback.section import names_packager, roll_back, unpin
 from .toolkit_version import read_toolkit, restore_toolkit
 
 POSTPONED = "postponed"
@@ -139,7 +139,7 @@ def _require_rollback_source(record: Record, params: Mapping[str, Any], host: Ho
     repository = check_repository(NVIDIA_DRIVER, record.accepted["units"].get(NVIDIA_DRIVER, {}))
     if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
         raise Refused(f"The host could not roll back to its driver. {refusal}")
-    request: dict[str, Any] = {**record.driver, "packager": record.packager}
+    request: dict[str, Any] = {**record.driver, "packager": record.packager, "keeps_packager": names_packager(record)}
     if params.get("new_driver") is not None:
         request.update(may_substitute=True, new_driver=params["new_driver"])
     return describe_choice(record, require_source(request, host, records))

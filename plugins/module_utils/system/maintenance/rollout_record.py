@@ -70,7 +70,7 @@ class Record(NamedTuple):
     pinning: Pinning | None = None  # before the first attempt; releases up to 1.2.0 saved none
     is_retry: bool = False
     toolkit: dict[str, Any] | None = None  # its packages before the change; releases up to 1.3.0 saved none
-    packager: str = ""  # of `driver`, where apt has several; releases up to 1.3.0 saved none
+    packager: str = ""  # of `driver`, where the distribution has several; releases up to 1.3.0 saved none
     substitute: str = ""  # the version that a rollback has chosen, because that of `driver` is no longer offered
 
     @property

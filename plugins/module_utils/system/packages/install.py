@@ -160,7 +160,8 @@ def _order_for(
     observed: Packages, history: History, request: InstallRequest, due: tuple[Wanted, ...], any_stream: bool
 ) -> Order:
     to_remove = tuple(name for name in request.instead_of if name in observed.installed)
-    swaps = request.renamed and bool(to_remove) and backend_for(observed.manager).swaps_renames
+    only_removes = all(is_installed(observed, want) for want in due)  # dnf has left a package without a conflict
+    swaps = (request.renamed or only_removes) and bool(to_remove) and backend_for(observed.manager).swaps_renames
     wanted = due
     if request.held_names and not swaps:
         wanted += _missing_lock_plugin(observed)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Gather the loaded NVIDIA driver: its branch, flavour, components, locks and source."""
+"""Gather the loaded NVIDIA driver: its branch, flavour, packager, components, locks and source."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from ...nvidia.driver import OPEN, library_version, loaded_driver
 from ...nvidia.kernel_lock import is_locked_by_site, is_prebuilt, read_packages
 from ...nvidia.package_lineage import installed_packager, stem_of
 from ...nvidia.package_names import COMPONENTS, NVIDIA, component_packages
+from ...nvidia.packagers import SETTING_OF, present_packager
 from ...nvidia.persistence import SETTING as PERSISTENCE_MODE
 from ...nvidia.persistence import read_modes
 from ...nvidia.repositories import driver_repository
@@ -33,6 +34,7 @@ from .persistence import HARMLESS
 from .probe import read_module_file
 from .settings import AUTO
 from .source import SOURCE
+from .successors import versions_before_change
 from .target import branch_of
 from .upkeep import BLACKLIST
 
@@ -49,7 +51,7 @@ def gather(host: Host, applied: Applied) -> Findings:
         if library and applied is None:
             return findings._replace(notes=(left_out("the unit", f"Driver {library} is installed, but not loaded."),))
         return findings
-    kept = {name: value for name, value in (applied or {}).items() if name not in ("version", "hold")}
+    kept = {name: value for name, value in (applied or {}).items() if name not in ("version", "hold", "packager")}
     findings = findings._replace(
         base={**kept, "branch": branch_of(driver.version), "open": driver.flavour == OPEN},
         ignores_applied=kept.get("branch") == AUTO,
@@ -69,6 +71,8 @@ def _gather_packages(host: Host, version: str, applied: Applied) -> Iterator[Fin
     locks = gather_locks(packages, own, applied)
     yield locks
     yield _gather_components(host, version)
+    if packager := present_packager(packages.distribution, versions_before_change(packages, History())):
+        yield Findings((Part("packager", {"packager": SETTING_OF[packager]}),))
     if applied is not None:
         return
     if is_locked_by_site(packages, History()) and not (locks.parts and is_prebuilt(packages.installed)):

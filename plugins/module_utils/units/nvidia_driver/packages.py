@@ -150,7 +150,7 @@ def _continue_installation(
             fix = f"Set repository, or set version to {choice.version} instead of branch to accept that."
             not_offered(builder, action, f"{gap} {fix}", refreshed)
             return None
-    if old == ALMALINUX and not choice.set.prebuilt:
+    if (old == ALMALINUX or target.packagers) and not choice.set.prebuilt:
         choice = choice._replace(set=choice.set._replace(conflicts=(*choice.set.conflicts, ALMALINUX_MODULE)))
     if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
         choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them

@@ -20,7 +20,7 @@ from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, u
 from ...nvidia.lxc import is_lxc_guest
 from ...nvidia.package_globs import companion_globs, package_globs
 from ...nvidia.package_lineage import stem_of
-from ...nvidia.package_names import component_packages, driver_sets, mismatched_packages
+from ...nvidia.package_names import ALMALINUX, ALMALINUX_MODULE, component_packages, driver_sets, mismatched_packages
 from ...nvidia.packagers import present_packager
 from ...nvidia.pci import BUS, gpus, has_taken_all
 from ...nvidia.retired_branch import probe_branch
@@ -473,8 +473,12 @@ def _with_packages(host: Host, target: Target, observed: State, version: str) ->
 
 
 def _other_packager(distro: Distribution, target: Target, installed: Mapping[str, Package]) -> str:
+    if not target.packagers:
+        return ""
+    if distro.id == "almalinux" and ALMALINUX_MODULE in installed and ALMALINUX not in target.packagers:
+        return ALMALINUX  # also beside NVIDIA's module
     packager = present_packager(distro, {name: package.version for name, package in installed.items()})
-    return packager if target.packagers and packager not in target.packagers else ""
+    return "" if packager in target.packagers else packager
 
 
 def _read_installation(host: Host, unit: str, observed: State, history: History) -> Installation:

@@ -131,7 +131,7 @@ def test_a_gpu_host_that_was_configured_by_hand() -> None:
             "blacklist": ["nouveau", "nova_core"],
             "options": {"nouveau": "modeset=0", "tun": "debug=1"},
         },
-        "nvidia-driver": {"branch": "550", "open": host.machine.flavour == "open"},
+        "nvidia-driver": {"branch": "550", "open": host.machine.flavour == "open", "packager": "ubuntu-server"},
         "gpu-settings": {
             "ecc": True,
             "gpus": [{"select": first, "powerLimitWatts": 500}, {"select": second, "powerLimitWatts": 400}],

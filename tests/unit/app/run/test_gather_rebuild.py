@@ -40,6 +40,7 @@ CASES: dict[str, dict[str, Any]] = {
     "nvidia-driver components": {"branch": "550", "components": ["video", "display"]},
     "nvidia-driver branch": {"branch": "550"},
     "nvidia-driver open": {"branch": "550", "open": True},
+    "nvidia-driver packager": {"branch": "550", "packager": "ubuntu-server"},
     "nvidia-driver version": {"version": "550.163.01"},
     "nvidia-driver hold": {"branch": "550", "hold": True},
     "nvidia-driver persistenceMode": {"branch": "550", "persistenceMode": False},
@@ -216,7 +217,12 @@ def test_an_applied_auto_becomes_the_hosts_branch() -> None:
     host = built(DRIVER)
     assert converge(host, {"nvidia-driver": {"branch": "auto", "hold": True}})["section"]["state"] == "CONVERGED"
     units, notes = adopt(host)
-    assert units["nvidia-driver"] == {"branch": "550", "open": host.machine.flavour == "open", "hold": True}
+    assert units["nvidia-driver"] == {
+        "branch": "550",
+        "open": host.machine.flavour == "open",
+        "hold": True,
+        "packager": "ubuntu-server",
+    }
     assert "nvidia-driver" not in notes
 
 

@@ -154,6 +154,16 @@ def test_the_spec_to_go_back_to_is_newer_and_pins_the_driver(generation, units, 
     assert problem in abort_message(found) if problem else found.blocker is None
 
 
+def test_the_spec_to_go_back_to_names_the_packager_if_the_new_one_does():
+    earlier = {DRIVER: {"version": OLD, "open": True}, "sysctl": {}}
+    spec = {"generation": 2, "units": {DRIVER: {"version": OLD, "packager": "nvidia"}}}
+    chosen = options(section(spec=spec, rollback_spec={"generation": 3, "units": earlier}), rollback=True)
+    found = decide_change(
+        probe_result(driver={"loaded": OLD, "flavour": "open"}), planned(unit(DRIVER, INSTALL)), chosen
+    )
+    assert "names the earlier packager" in abort_message(found)
+
+
 @pytest.mark.parametrize(
     ("facts", "reason"),
     [

@@ -10,8 +10,8 @@ from ....engine.state_files import StateFiles
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....nvidia.driver import library_version
 from ....nvidia.package_choice import Choice
-from ....nvidia.package_lineage import installed_packager
 from ....nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
+from ....nvidia.packagers import packagers_of, present_packager
 from ....system.distribution import distribution
 from ....system.maintenance.rollout_record import Record
 from ....system.packages.model import upstream
@@ -19,20 +19,23 @@ from ....system.packages.probe import probe_packages
 from ....units.nvidia_driver.successors import FIRMWARE
 from ....units.nvidia_driver.target import INSTALL_FOLLOW_UP
 from ..driver_source import find_source
-from .section import selects
+from .section import changes_driver, names_packager, selects
 
 
 def read_packager(host: Host, version: str) -> str:
-    """Return who packaged the host's present or earlier driver of this version, or "" on a host without apt."""
+    """Return who packaged the host's present or earlier driver of this version, or "" if it has no choice."""
     distro = distribution(host)
-    if distro.family != "debian":
+    if len(packagers_of(distro)) == 1:
         return ""
     installed = probe_packages(host, driver_globs(distro), NVIDIA_DRIVER).installed
     versions = {name: package.version for name, package in installed.items()}
+    present = present_packager(distro, versions)
+    if present and library_version(host) == version:
+        return present
     for name, build in versions.items():
         if name.startswith(FIRMWARE) and name.endswith(version):  # Ubuntu's firmware outlasts its driver
             return ubuntu_packager(name, build)
-    return installed_packager(distro, versions)
+    return present
 
 
 def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed: bool) -> tuple[Record, str]:
@@ -42,7 +45,7 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     if not (driver and current and distribution(host).is_known):
         return record, ""
     library = library_version(host) or ""
-    if library == driver["version"] and INSTALL_FOLLOW_UP not in records.history(NVIDIA_DRIVER).follow_ups:
+    if not changes_driver(record, host) and INSTALL_FOLLOW_UP not in records.history(NVIDIA_DRIVER).follow_ups:
         return record, ""
     record = record._replace(packager=record.packager or read_packager(host, driver["version"]))
     earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
@@ -52,6 +55,7 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     request = {
         **driver,
         "packager": record.packager,
+        "keeps_packager": names_packager(record),
         "may_substitute": not (is_signed or _is_unpacking_nvidias(host, driver["version"])),
         "new_driver": library if has_failed_driver else "",
     }
@@ -59,9 +63,12 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     if choice is None and record.packager and earlier.get("repository"):
         gap = f"The package index lacks driver {driver['version']}"
         return record, f"{gap}, so a rollback uses the earlier repository, which may change the packager."
+    note = describe_choice(record, choice)
     if choice and choice.version != driver["version"]:
         record = record._replace(substitute=choice.version)
-    return record, describe_choice(record, choice)
+    elif choice and choice.version == library:  # if its packager has dropped it, there is nothing to go back to
+        record = record._replace(packager=record.packager and choice.set.packager)
+    return record, note
 
 
 def _is_unpacking_nvidias(host: Host, version: str) -> bool:

@@ -18,6 +18,8 @@ from ....engine.state_files import StateFiles
 from ....engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ....errors import Refused, StepFailed
 from ....nvidia.driver import OPEN, Loaded, library_version, loaded_driver
+from ....nvidia.kernel_lock import read_packages
+from ....nvidia.packagers import SETTING_OF, named_packagers, present_packager
 from ....nvidia.pci import gpus
 from ....system.distribution import distribution
 from ....system.maintenance.abilities import to_abilities
@@ -87,8 +89,10 @@ def _restore_section(
         units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
     if record.rollback_driver and NVIDIA_DRIVER in current:
         is_untouched = current[NVIDIA_DRIVER] == _earlier_settings(record, record.rollback_driver, host)
-        if not is_untouched or _changes_driver(record, host):
-            units[NVIDIA_DRIVER] = {**_other_settings(record), **_exactly(record.rollback_driver)}
+        if not is_untouched or changes_driver(record, host):
+            units[NVIDIA_DRIVER] = {**_other_settings(record, host), **_exactly(record.rollback_driver)}
+            if _has_other_packager(record, host) and library_version(host) == record.rollback_driver["version"]:
+                units[NVIDIA_DRIVER]["packager"] = SETTING_OF[record.packager]  # the version alone would change nothing
             if MIG_LAYOUT in current:
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
             if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
@@ -97,7 +101,7 @@ def _restore_section(
         units.setdefault(unit, current[unit])
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
-        leaving = {GPU_SHARING} if _changes_driver(record, host) or GPU_SHARING not in current else set()
+        leaving = {GPU_SHARING} if changes_driver(record, host) or GPU_SHARING not in current else set()
         for added in records.applied().keys() - units.keys() - leaving - kept:  # it stays on the host, unmanaged
             records.need_reboot(added, "")
             records.end_waiting(added)
@@ -131,13 +135,38 @@ def _added_toolkit(settings: Mapping[str, Any]) -> dict[str, Any]:
     return {key: value for key, value in settings.items() if key not in ("version", "hold", "defaultRuntime")}
 
 
-def _changes_driver(record: Record, host: Host) -> bool:
-    return record.rollback_driver is not None and library_version(host) != record.rollback_driver["version"]
+def changes_driver(record: Record, host: Host) -> bool:
+    """Return whether the rollback has to replace the driver's packages."""
+    if record.rollback_driver is None:
+        return False
+    return library_version(host) != record.rollback_driver["version"] or _has_other_packager(record, host)
+
+
+def _has_other_packager(record: Record, host: Host) -> bool:
+    if not record.packager:
+        return False
+    installed = read_packages(host).installed
+    versions = {name: package.version for name, package in installed.items()}
+    return present_packager(distribution(host), versions) not in ("", record.packager)
+
+
+def names_packager(record: Record) -> bool:
+    """Return whether the earlier settings name a packager, which then binds the rollback."""
+    return "packager" in record.accepted["units"].get(NVIDIA_DRIVER, {})
+
+
+def _with_earlier_packager(record: Record, settings: dict[str, Any], host: Host) -> dict[str, Any]:
+    """Return the settings with the host's earlier packager, if they name one that a waiting change had asked for."""
+    if "packager" not in settings or not record.packager:
+        return settings
+    if record.packager in named_packagers(distribution(host), settings["packager"]):
+        return settings
+    return {**settings, "packager": SETTING_OF[record.packager]}
 
 
 def _added_layout(settings: dict[str, Any], record: Record, host: Host) -> dict[str, Any]:
     """Return the settings of a mig-layout that the rollout added. A reload undoes it, but only until the next boot."""
-    if _had_no_mig(host) and _changes_driver(record, host):
+    if _had_no_mig(host) and changes_driver(record, host):
         return {"layout": "off"}
     return settings
 
@@ -152,20 +181,22 @@ def _exactly(driver: Mapping[str, str]) -> dict[str, Any]:
     return {"version": driver["version"], "open": driver["flavour"] == OPEN}
 
 
-def _other_settings(record: Record) -> dict[str, Any]:
+def _other_settings(record: Record, host: Host) -> dict[str, Any]:
     earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
     settings = {key: value for key, value in earlier.items() if key not in (*SELECTING, "allowNewKernel")}
     if "components" in settings:  # the installed ones move with the driver, and a desktop's default stays off
         settings["components"] = []
-    return settings
+    return _with_earlier_packager(record, settings, host)
 
 
 def _earlier_settings(record: Record, driver: Mapping[str, str], host: Host) -> dict[str, Any] | None:
     """Return the driver's earlier settings, or None. Those that asked for another driver now name its branch."""
     earlier: dict[str, Any] | None = record.accepted["units"].get(NVIDIA_DRIVER)
-    if earlier is None or selects(earlier, driver, host):
-        return earlier
-    return {**_other_settings(record), "branch": branch_of(driver["version"]), "open": driver["flavour"] == OPEN}
+    if earlier is None:
+        return None
+    if selects(earlier, driver, host):
+        return _with_earlier_packager(record, earlier, host)
+    return {**_other_settings(record, host), "branch": branch_of(driver["version"]), "open": driver["flavour"] == OPEN}
 
 
 def selects(wire: dict[str, Any], driver: Mapping[str, str], host: Host) -> bool:

@@ -35,6 +35,7 @@ from ....units.nvidia_driver.choice import Installation, newest_choice
 from ....units.nvidia_driver.companions import probe_companions
 from ....units.nvidia_driver.foreign import Foreign
 from ....units.nvidia_driver.headers import Kernels, boots_another, plan_headers
+from ....units.nvidia_driver.packager import describe_packagers
 from ....units.nvidia_driver.packages import InstallImpact, plan_install
 from ....units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
 from ....units.nvidia_driver.probe import with_installation
@@ -247,7 +248,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         raise NotUpdatable(UNIT_LOCK, observed.auto.reason)
     target = target._replace(is_update=True, allow_new_kernel=True)
     installation = observed.installation._replace(companions=observed.companions)
-    _require_updatable(target, installation, history)
+    _require_updatable(target, installation, observed.other_packager, history)
     choice = newest_choice(target, installation, history)
     if is_prebuilt(installation.packages.installed):
         builder.add_result("prebuilt_for", (choice and choice.new_kernel) or installation.release)
@@ -266,13 +267,12 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     return builder.plan()
 
 
-def _require_updatable(target: Target, installation: Installation, history: History) -> None:
+def _require_updatable(target: Target, installation: Installation, other_packager: str, history: History) -> None:
     if installation.foreign:
         raise _foreign(installation.foreign)
     if any(map(PRECOMPILED.fullmatch, installation.packages.installed)):
         raise _precompiled(installation.packages, history)
     flavour = installation.on_disk.flavour if installation.on_disk else target.flavour
-    if installation.library and not target.accepts(installation.library, flavour):
-        raise NotUpdatable(
-            UNIT_LOCK, f"The change to driver {target.description} still waits.", fix="Roll it out first."
-        )
+    if other_packager or (installation.library and not target.accepts(installation.library, flavour)):
+        driver = f"{target.description}{describe_packagers(target.packagers)}"
+        raise NotUpdatable(UNIT_LOCK, f"The change to driver {driver} still waits.", fix="Roll it out first.")

@@ -128,6 +128,9 @@ def _rollback_spec_error(options: Options, driver: Result | None) -> Reason | No
         pin = f" and {NVIDIA_DRIVER} has version: {driver['version']} and open: {str(is_open).lower()}"
         settings = spec.get("units", {}).get(NVIDIA_DRIVER, {})
         is_usable = is_usable and settings.get("version") == driver["version"] and settings.get("open") == is_open
+        if "packager" in section.spec.get("units", {}).get(NVIDIA_DRIVER, {}):  # the version alone may keep the new one
+            pin += ", and names the earlier packager"
+            is_usable = is_usable and "packager" in settings
     if not is_usable:
         return Reason(
             "A host never accepts an older signed spec, so a rollback needs a newer one.",

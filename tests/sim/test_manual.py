@@ -34,6 +34,7 @@ SIMULATED = {
     "inventory.yml": "sim-sandbox/inventory.yml",
     "gpus.yml": "sim-gpu/inventory.yml",
     "fleet.yml": "sim-fleet/inventory.yml",
+    "nodes.yml": "sim-nodes/inventory.yml",
     "workers.yml": "sim-workers.yml",
 }
 
@@ -202,26 +203,23 @@ def test_a_gpu_is_shared_through_mps(tmp_path: Path) -> None:
     assert hosts.host("gpu").run("systemctl", "is-active", "bcd-mps.service").stdout == "active\n"
 
 
-def test_a_training_host_converges_and_is_then_left_alone(reader: Reader) -> None:
-    host = reader.simulate("gpu")
-    host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
-    reader.save("gpus.yml", "group_vars/all/training.yml", "training-host.yml")
-    converge, _reboot = commands("gpus: Set up a training host", "ansible-playbook")
-    converge += ["-e", '{"job_services": ["containerd"]}']  # each further service costs seconds
-    assert row(reader.play(converge), "gpu-01").endswith("RebootRequired: kernel-arguments -")
-    restarts = [call for call in host.changes() if re.search("restart.*(containerd|docker|slurmd)", call)]
-    assert restarts == ["run systemctl restart containerd.service"]  # by container-toolkit, which waits for workloads
-    assert "LimitMEMLOCK=infinity\n" in host.read("/etc/systemd/system/containerd.service.d/memlock.conf")
-    assert "* - memlock unlimited\n" in host.read("/etc/security/limits.d/90-training.conf")
-    assert host.read("/etc/nccl.conf") == "NCCL_IB_HCA=mlx5\nNCCL_SOCKET_IFNAME=^lo,docker\n"
+@pytest.mark.matrix
+def test_a_cluster_converges_and_reboots_only_its_gpu_node(reader: Reader) -> None:
+    """The simulator lacks NVIDIA's repository. tests/real/docker/test_cluster.py runs the play itself."""
+    kinds = [fleet.Hosts("gpu", PROFILES["h100"]), *(fleet.Hosts(it, PROFILES["debian"]) for it in ("cpu", "login"))]
+    fleet.make(str(reader.folder / "sim-nodes"), kinds)
+    reader.save("nodes.yml")
+    set_up, reboot = commands("gpus: Set up a cluster", "ansible-playbook")
 
-    host.reboot()
-    assert "numa_balancing=disable intel_idle.max_cstate=1" in host.read("/proc/cmdline")
-    host.forget_calls()
-    again = reader.play(converge)
-    assert row(again, "gpu-01") == "converged - - -"
-    assert "changed=0" in again
-    assert set(host.changes()) == {"write /var/lib/bcd-hostconfig/reboot.json"}  # the reboot is no longer due
+    without_driver = ["-e", "bcd_converge_only=sysctl,cpu,kernel-arguments"]
+    output = reader.play([*set_up[:-1], "bettercompute.bcd.converge"], *without_driver)
+
+    assert "RebootRequired: kernel-arguments" in row(output, "gpu-01")
+    assert [row(output, name).split()[0] for name in ("cpu-01", "login-01")] == ["converged"] * 2
+    assert "Rebooted and verified (1): gpu-01" in reader.play(reboot)
+    assert "numa_balancing=disable" in SimulatedHost(str(reader.folder / "sim-nodes/trees/gpu-01")).read(
+        "/proc/cmdline"
+    )
 
 
 def test_a_fleet_converges_and_previews_its_reboots(reader: Reader) -> None:

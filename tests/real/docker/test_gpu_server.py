@@ -73,7 +73,7 @@ def debian_archive():
     return install.cached("docker-debs", (base_root().name, packages), build)
 
 
-def publish_cuda(folder, drivers=(DRIVER,), dcgm_version="4.5.2-1"):
+def publish_cuda(folder, drivers=(DRIVER,), dcgm_version="4.5.2-1", more=()):
     """Write NVIDIA's repository for Debian 13. It is not signed; test_vendor_guides.py has one that is."""
     modules = {it: {name: gpu_container._module_file(name, it) for name in MODULES} for it in drivers}
     packages = nvidia_packages.nvidia_repository(Contents(os.uname().release, modules, b"#!/bin/sh\nexec sleep 1d\n"))
@@ -88,6 +88,7 @@ def publish_cuda(folder, drivers=(DRIVER,), dcgm_version="4.5.2-1"):
         Package("cuda-keyring", "1.1-1", (source,)),
         Package("cuda-toolkit-13-2", "13.2.0-1"),
         Package("datacenter-gpu-manager-4-cuda13", dcgm_version, (dcgm,)),
+        *more,
     ]
     packages += [Package(name, f"{version}-1") for version in dict(drivers) for name in COMPONENTS]
     shutil.rmtree(folder, ignore_errors=True)

@@ -3,9 +3,8 @@ breaking_changes:
   - >-
     reboot playbook - it stops with ``reboot installs no updates`` if ``bcd_reboot_update_system`` or
     ``bcd_reboot_update_driver`` is true beside a request, or is an extra variable. Run the ``patch`` command that it
-    prints. In inventory files, rename them to
-    ``bcd_patch_update_system`` and ``bcd_patch_update_driver``. ``patch`` also finishes an update, or a drain for one,
-    that ``reboot`` began under an earlier release.
+    prints. For a timer or an inventory, follow "Move a timer to patch" in ``docs/upgrading.md``. ``patch`` also
+    finishes an update, or a drain for one, that ``reboot`` began under an earlier release.
 minor_changes:
   - >-
     patch playbook - with ``bcd_patch_update_system: false`` and ``bcd_patch_update_driver: true``, it updates only the

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from ..engine.host import Host
 from ..errors import Unreadable
+from ..formats.mountinfo import parse_mountinfo
 
 NODE = re.compile(r"/dev/(nvidia(\d+|ctl|-uvm)|nvidia-caps/nvidia-cap\d+)")
 LIBRARY = re.compile(r".*/lib(cuda|nvidia-ml)\.so[.\d]*")
@@ -78,5 +79,4 @@ def _mounts(host: Host, pid: str) -> dict[str, str]:
 
 def _parse(mountinfo: str) -> dict[str, str]:
     """Return the device number of the file system at each mount point."""
-    lines = (line.split(" ") for line in mountinfo.split("\n"))
-    return {fields[4]: fields[2] for fields in lines if fields[4:]}
+    return {point: mount.device for point, mount in parse_mountinfo(mountinfo).items()}

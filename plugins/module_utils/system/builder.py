@@ -6,20 +6,15 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from typing import NamedTuple
 
 from ..engine.host import Host
 from ..errors import NotKnownYet, Unreadable
+from ..formats.mountinfo import Mount, parse_mountinfo
 from .systemd.model import SYSTEMD_RUN_DIR
 
 FIX = "To change only its files and packages, set target: image (bcd_converge_target: image in the role)."
 HINT = f"This is a container or a chroot. {FIX}"
 CHROOT = f"This is a chroot, so the run would change the kernel of the machine around it. {FIX}"
-
-
-class _Mount(NamedTuple):
-    source: tuple[str, ...]  # the device, the directory on it and the file system
-    is_writable: bool
 
 
 def with_image_hint(message: str, host: Host) -> str:
@@ -67,18 +62,10 @@ def _differs_from_init(host: Host, root: tuple[str, ...]) -> bool:
     return _root(_mounts(host, "1")) not in ((), root)
 
 
-def _root(mounts: dict[str, _Mount]) -> tuple[str, ...]:
+def _root(mounts: dict[str, Mount]) -> tuple[str, ...]:
     """Return the source of the root, or () if that is no mount, as in a chroot into a plain directory."""
     return mounts["/"].source if "/" in mounts else ()
 
 
-def _mounts(host: Host, process: str) -> dict[str, _Mount]:
-    """Return the topmost mount at each mount point that a process sees."""
-    mounts = {}
-    for line in (host.read(f"/proc/{process}/mountinfo") or "").split("\n"):
-        mount, _separator, file_system = line.partition(" - ")
-        fields = mount.split(" ")
-        if len(fields) >= 5:
-            source = (fields[2], fields[3], file_system.partition(" ")[0])
-            mounts[fields[4]] = _Mount(source, is_writable="".join(fields[5:]).startswith("rw"))
-    return mounts
+def _mounts(host: Host, process: str) -> dict[str, Mount]:
+    return parse_mountinfo(host.read(f"/proc/{process}/mountinfo"))

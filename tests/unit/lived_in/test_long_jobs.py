@@ -121,8 +121,9 @@ def test_a_node_that_an_administrator_drained_is_changed_on_request(host, site):
     host.drain()
     skipped = driver_change(site)()
     assert NAME in skipped.stats["left_out"]
-    assert skipped.summary.endswith(" -e bcd_rollout_include_drained=true")
-    run = driver_change(site)(**skipped.advice[0])
+    assert "If it was drained for this change, set bcd_rollout_include_drained=true" in skipped.summary
+    assert skipped.advice == []  # a printed command would reboot a node that is being repaired
+    run = driver_change(site)(include_drained=True)
     assert_done(run)
     assert "Out of service" in run.summary
     assert str(host.machine.branch) == host.next_branch

@@ -152,6 +152,32 @@ def test_a_mount_by_hand_counts_if_an_enabled_service_uses_it(host, site, servic
     assert host.boots == boots + (not is_skipped)
 
 
+@on("docker")
+@pytest.mark.parametrize(("point", "is_lost"), [("/var/lib/docker", True), ("/var/lib/docker/volumes/nas", False)])
+def test_dockers_data_on_a_disk_that_was_mounted_by_hand_keeps_its_host_up(host, site, point, is_lost):
+    """Docker itself mounts a volume of NFS."""
+    host.put("/run/reboot-required", "")
+    host.mount(point, "nfs4")
+    assert (f"mount {point}, which fstab does not mount" in site.run("patch", check=True).summary) is is_lost
+
+
+@on("kubernetes")
+@pytest.mark.parametrize(
+    ("volumes", "is_lost"),
+    [(["8:17 /pg"], True), (["8:1 /var/log"], False), (["8:1 /", "8:17 /"], False)],
+    ids=["database", "another disk", "monitor"],
+)
+def test_a_pods_volume_on_such_a_disk_does_too(host, site, volumes, is_lost):
+    host.put("/run/reboot-required", "")
+    host.mount("/mnt", "nfs4")
+    host.put("/proc/self/mountinfo", f"{host.text('/proc/self/mountinfo')}9 1 8:17 / /mnt rw - nfs4 nas:/ rw\n")
+    pid = host.spawn("postgres", cgroup=host.cgroup_of("database"))
+    lines = (f"9 8 {volume} /volume{number} rw - ext4 /dev/sda rw\n" for number, volume in enumerate(volumes))
+    host.put(f"/proc/{pid}/mountinfo", "".join(lines))
+    summary = site.run("patch", check=True).summary
+    assert ("mount /mnt, which fstab does not mount, for postgres in a pod." in summary) is is_lost
+
+
 def serve_share(host):
     host.services.add("rclone.service", active=True)
     add(host, "/system.slice/rclone.service", "rclone mount nas: /mnt/")

@@ -24,8 +24,9 @@ def _program(names: str) -> re.Pattern[str]:
 
 
 LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
+TRAINING_SCRIPT = r"[-.\w]*(?i:(?<!cons)train|fine_?tun)[-.\w]*\.(py|sh)"
 # This is searched in all arguments, because a launcher may come after a wrapper such as `conda run`.
-TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|[-\w]*(train|fine_?tun)[-\w]*\.(py|sh))(\0|$)|\0(\w+\.)*train(\0|$)")
+TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|{TRAINING_SCRIPT})(\0|$)|\0(\w+\.)*train(\0|$)")
 
 CODE_SERVER = rf"{DIRECTORY}node\0{OPTIONS}[^\0]*/code-server"
 TERMINAL = re.compile(rf"{DIRECTORY}(rserver|sshd|tmux|SCREEN)|{CODE_SERVER}")
@@ -71,7 +72,7 @@ def is_training(command: str) -> bool:
     """Return whether the command looks like a training run, and does not merely show its script or bear its name."""
     if not TRAINING.search(command):
         return False
-    return not any(pattern.match(command) for pattern in (EDITOR, VIEWER, HELPER, NOTEBOOK_PART))
+    return not any(pattern.match(command) for pattern in (EDITOR, VIEWER, HELPER, NOTEBOOK, NOTEBOOK_PART))
 
 
 def is_session(command: str) -> bool:

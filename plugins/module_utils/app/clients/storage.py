@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The mounts that containers and services need: those that a reboot would lose, and those that it has lost."""
+"""The mounts that workloads need: those that a reboot would lose, and those that it has lost."""
 
 from __future__ import annotations
 
@@ -9,7 +9,9 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from ...engine.host import Host
-from ...errors import BcdError
+from ...errors import BcdError, Unreadable
+from ...formats.mountinfo import Mount, parse_mountinfo
+from ...formats.text import unescape_octal
 from ...system.docker import PACKAGE, Container, read_bound_paths, read_data_root
 from ...system.maintenance.abilities import lost_mounts, to_abilities
 from ...system.maintenance.paused import CONTAINER, MOUNT, SERVICE, Entry, Work
@@ -22,16 +24,19 @@ from .model import read_processes
 from .mounters import is_mounted_by_boot
 from .service_status import find_enabled
 
+IN_POD = " in a pod"
+
 
 def find_manual_mounts(host: Host) -> dict[str, list[str]]:
-    """Return the containers and services that use each mount point which fstab and the units lack. Raises BcdError."""
+    """Return the workloads that use each mount point which fstab and the units lack. Raises BcdError."""
     points = sorted(read_manual_mounts(host))
     if not points:
         return {}
     of_docker = resolve_links(host, [read_data_root(host, PACKAGE)])
-    points = [point for point in points if not any(is_within(point, root) for root in of_docker)]
-    running = [it for it in containers.running_containers(host) if (it.binds or it.volumes) and not it.scheduler]
-    paths = {it.name: _paths_of(host, it) for it in running} | _paths_of_services(host, points)
+    points = [it for it in points if it in of_docker or not any(is_within(it, root) for root in of_docker)]
+    running = [container for container in containers.running_containers(host) if not container.scheduler]
+    paths = {it.name: _paths_of(host, it) | (of_docker if it.installation == PACKAGE else set()) for it in running}
+    paths |= _paths_of_services(host, points) | _points_of_pods(host, points)
     users = {point: sorted(name for name in paths if _overlap(paths[name], [point])) for point in points}
     return {point: names for point, names in users.items() if names}
 
@@ -46,6 +51,27 @@ def _paths_of_services(host: Host, points: Collection[str]) -> dict[str, set[str
         if used := {path for path in opened if any(is_within(path, point) for point in points)}:
             paths.setdefault(process.service, set()).update(used)
     return {name: paths[name] for name in find_enabled(host, sorted(paths))}
+
+
+def _points_of_pods(host: Host, points: Collection[str]) -> dict[str, set[str]]:
+    """Return those of these mounts from which a pod has a volume, by its program."""
+    of_host = {unescape_octal(point): mount for point, mount in _read_mounts(host, "self").items()}
+    used: dict[str, set[str]] = {}
+    for process in read_processes(host):
+        mounts = _read_mounts(host, str(process.pid)).values() if process.pod else ()
+        if "/" in of_host and any(mount.source == of_host["/"].source for mount in mounts):
+            continue  # a monitor binds the whole host, and needs no disk
+        for point in of_host.keys() & points:
+            disk = of_host[point]
+            if any(mount.device == disk.device and is_within(mount.root, disk.root) for mount in mounts):
+                used.setdefault(f"{process.program}{IN_POD}", set()).add(point)
+    return used
+
+
+def _read_mounts(host: Host, process: str) -> dict[str, Mount]:
+    with suppress(Unreadable):  # the process is exiting
+        return parse_mountinfo(host.read(f"/proc/{process}/mountinfo"))
+    return {}
 
 
 def mounts_lost_by_reboot(host: Host) -> list[Work]:
@@ -63,8 +89,10 @@ def mounts_lost_by_reboot(host: Host) -> list[Work]:
 
 def _describe_users(names: Sequence[str]) -> str:
     services = [name for name in names if name.endswith(".service")]
-    groups = {CONTAINER: [name for name in names if name not in services], SERVICE: services}
-    return " and ".join(f"{kind}{'s' if it[1:] else ''} {', '.join(it)}" for kind, it in groups.items() if it)
+    pods = [name for name in names if name.endswith(IN_POD)]
+    groups = {CONTAINER: [name for name in names if name not in (*services, *pods)], SERVICE: services}
+    named = [f"{kind}{'s' if it[1:] else ''} {', '.join(it)}" for kind, it in groups.items() if it]
+    return " and ".join((*named, *pods))
 
 
 def read_needed_mounts(host: Host) -> dict[str, bool]:

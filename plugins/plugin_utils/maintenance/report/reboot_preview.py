@@ -85,6 +85,8 @@ def _describe_unfinished_work(facts: Facts) -> str:
         return f"Already rebooted, but not yet verified: {', '.join(subjects)}."
     if facts.maintenance.has_rebooted:
         return "Already rebooted, but not yet verified."
+    if not facts.node:
+        return "An earlier run was interrupted. The host will be returned to service."
     return "An earlier run cordoned the Node. It will be uncordoned."
 
 

@@ -31,7 +31,8 @@ def refuse_updates(variables: Variables, argv: Sequence[str]) -> None:
         f"reboot installs no updates, but it was given {' and '.join(asking)}.\n"
         f"To install them, run {repeat_as_patch(argv, others_off)}\n"
         f"To reboot without them, run {without_updates}\n"
-        "In the inventory files, rename bcd_reboot_update_* to bcd_patch_update_*, which only patch reads."
+        "In the inventory files, rename bcd_reboot_update_* to bcd_patch_update_*, and set the one that you do not "
+        "want to false. Only patch reads those, so let a timer run patch instead."
     )
 
 

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from .....module_utils.system.maintenance.state import Need, Phase
-from ...model.blocker import Reason, join_reasons
+from ...model.blocker import Reason
 from ...model.facts import Facts, SlurmNode
 from ...model.names import first_names
 from ...model.work import WorkKind
@@ -70,7 +70,8 @@ def node_was_drained_by_others(situation: Situation) -> Reason | None:
         fix = f"If it was drained for this reboot, set {options.variable('skip_drained')}=false for it."
         return reason._replace(fix=f"{reason.fix} {fix}")
     if WorkKind.CHANGE in situation.work.kinds and node.stays_empty:
-        return join_reasons(reason, advise(options, {"include_drained": "true"}, "change it and leave it drained"))
+        fix = "If it was drained for this change, set bcd_rollout_include_drained=true for it."
+        return reason._replace(fix=f"{reason.fix} {fix}")
     return reason
 
 

@@ -258,6 +258,31 @@ def test_the_advice_leads_from_a_bad_driver_to_the_good_one_and_on_to_the_fixed_
 
 
 @pytest.mark.matrix
+def test_a_bad_signed_driver_that_ubuntu_has_no_way_back_from_gives_way_to_the_fixed_one(make_site):
+    site = make_site("ubuntu", secure_boot=True)
+    host = site.host
+    host.remove_nvswitches()
+    readme = {"branch": "auto", "hold": True, "repository": host.mirror()}
+    converge(site, {"nvidia-driver": readme})
+    bad, fixed = (driver_of(host.machine.loaded.partition(".")[0], month) for month in (1, 4))
+    host.machine.cards[0].cuda = f"46@{bad}"
+    failure = patch_day(site, 1).stats["failed"][NAME]
+    settings = edit_as_advised(readme, failure)
+
+    refused = site.run("rollout", section={"nvidia-driver": settings})
+    assert "mokutil --import" in refused.summary
+    assert "bcd.patch" not in refused.summary
+
+    host.begin_month(4)
+    assert "A newer version with a fix works too." in failure
+    settings["version"] = fixed
+    assert "allowNewKernel" in site.run("rollout", section={"nvidia-driver": settings}).summary
+    assert not site.run("rollout", section={"nvidia-driver": {**settings, "allowNewKernel": True}}).has_failed
+    assert not site.run("patch").has_failed
+    assert_healthy(host, fixed)
+
+
+@pytest.mark.matrix
 @pytest.mark.parametrize("name", ["ubuntu", "debian", "rocky"])
 def test_the_checks_predict_the_versions(make_site, name):
     site = make_site(name, secure_boot=name == "ubuntu")

@@ -7,11 +7,19 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
+from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done, edit_as_advised, snapshot
 from tests.unit.lived_in.steering import ONLY_DRIVER
-from tests.unit.lived_in.system_update import DRIVER_UPDATES, publish_updates
+from tests.unit.lived_in.system_update import (
+    DRIVER_UPDATES,
+    NEW_KERNEL,
+    publish_updates,
+    system_update,
+    use_prebuilt_modules,
+)
 from tests.unit.lived_in.workstation import Workstation
 
 pytestmark = pytest.mark.slow
@@ -100,3 +108,30 @@ def test_a_tasks_version_stops_no_patch(host, admin, site):
 
     assert_done(site.run("patch", bcd_converge_units=README))
     assert host.machine.loaded == OLD
+
+
+@pytest.mark.parametrize("settings", [AUTO, PINNED["nvidia-driver"]], ids=["auto", "version"])
+def test_a_next_kernel_without_a_module_gets_it_as_advised(host, admin, site, settings):
+    use_prebuilt_modules(host)
+    admin.converge({"nvidia-driver": {**settings, "holdKernel": False}})
+    system_update(host)
+
+    advice = check_next_boot(host).problems["ModuleMissing"]
+
+    assert advice.endswith("run the playbook bettercompute.bcd.patch.")
+    if "version" in settings:
+        assert f'replace version: "{OLD}" with branch: auto in nvidia-driver and converge' in advice
+        admin.converge(README)
+    assert_done(site.run("patch", bcd_converge_units=README))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.machine.loaded == NEW
+
+
+def test_the_locks_that_outlast_hold_are_lifted_as_advised(host, admin):
+    admin.converge(README)
+
+    assert "To lift the locks, set hold: false." in str(admin.converge({"nvidia-driver": {"branch": "auto"}}))
+
+    assert "stay locked" not in printed(admin.converge({"nvidia-driver": {**AUTO, "hold": False}}))
+    system_update(host)
+    assert host.machine.library == NEW

@@ -55,7 +55,7 @@ def describe_rollback(facts: Facts) -> str:
         lines.append(f"If kernel {after['kernel']} is the cause, {steps}.")
     if before["driver"] not in ("", after["driver"]):
         steps = f"set version: {before['driver']} instead of branch on nvidia-driver, and run rollout"
-        lines.append(f"If driver {after['driver']} is the cause, {steps}.")
+        lines.append(f"If driver {after['driver']} is the cause, {steps}. A newer version with a fix works too.")
     return join_lines(*lines)
 
 

@@ -276,7 +276,7 @@ class NextSteps:
         groups: dict[tuple[str, tuple[str, ...], bool], list[str]] = {}
         for playbook in RUN_ORDER:
             for host, run in self.next_runs.items():
-                if run.playbook == playbook and host not in self.repeats:
+                if run.playbook == playbook and host not in self.repeats and not self._awaits_repair(host, run):
                     groups.setdefault((playbook, tuple(run.settings), run.needs_repair), []).append(host)
         steps = []
         for (playbook, settings, needs_repair), hosts in groups.items():
@@ -287,6 +287,11 @@ class NextSteps:
                 lead = self._reboot_lead(hosts)
             steps.append(f"for {first_names(hosts)}, {lead} {self._command(playbook, settings, hosts)}")
         return steps
+
+    def _awaits_repair(self, host: str, run: NextRun) -> bool:
+        """Return whether the host's failed patch would only fail again, because the rollout that repairs it has."""
+        has_tried = self.playbook == ROLLOUT and self.summary.plan.operations.get(host) == WORK
+        return has_tried and run.playbook == PATCH and host in self.summary.failed
 
     def _own_playbook(self) -> list[str]:
         culprits = {host for host, run in self.repeats.items() if RETRY in run.settings}.union(self.restorable)

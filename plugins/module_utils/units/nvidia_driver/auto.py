@@ -31,6 +31,7 @@ from ...system.packages.probe import probe_packages
 from ...system.packages.transitional import branch_in_name, next_branch
 from .branches import indexed_branches
 from .packager import describe_packagers, source_advice
+from .site_choice import SiteChoice
 from .source import offered_driver, offers_fabric_manager
 from .support import SUPPORTED_UNTIL, Rank, Support, may_improve, read_support
 from .target import (
@@ -106,7 +107,12 @@ def deciding_gpus(want_open: bool | None, gpus: Sequence[PciGpu]) -> tuple[PciGp
 
 
 def choose_branch(
-    host: Host, want_open: bool | None, gpus: Sequence[PciGpu], history: History, packagers: tuple[str, ...] = ()
+    host: Host,
+    want_open: bool | None,
+    gpus: Sequence[PciGpu],
+    history: History,
+    packagers: tuple[str, ...],
+    site: SiteChoice,
 ) -> AutoBranch:
     """Return the branch of a first driver, from the package index as it is. Raise Refused if none can suit the host."""
     if host.is_image:
@@ -118,19 +124,21 @@ def choose_branch(
     packages = probe_packages(host, package_globs(host), UNIT)
     indexed = indexed_branches(host, packages)
     support = read_support(host, candidate_branches(indexed, supported))
-    drivers = partial(_current_drivers, host, packages, want_open, gpus)
+    drivers = partial(_current_drivers, host, packages, want_open, gpus, site)
     preferred = () if packagers else preferred_packagers(host.ask, packages.distribution, packages.installed)
     if preferred and any(drivers(preferred, support)):
         packagers = preferred
     chosen = _best_usable(host, packages, drivers(packagers, support), support, history)
     if chosen is None:
-        return AutoBranch("", _describe_no_branch(packages, supported, packagers))
+        return AutoBranch("", _describe_no_branch(packages, supported, packagers, site))
 
     earlier = follow_ups(history.follow_ups, BEGUN)
     begun = [branch for branch in support if branch in earlier and branch != chosen.branch]
     if unfinished := next(drivers(packagers, begun), None):
         branch = branch_of(unfinished.version)
         return AutoBranch(branch, f"Branch {branch} is chosen, because an earlier run began to install it.")
+    if site.limits and chosen.branch not in earlier:  # otherwise the pin or the stream may be bcd's own
+        return AutoBranch(chosen.branch, _describe_site_choice(chosen.branch, support[chosen.branch], site))
     if (packagers and NVIDIA not in packagers) or not may_improve(int(chosen.branch), supported.last):
         chosen = chosen._replace(is_last_resort=False)
     if supported.last and supported.last < max(map(int, indexed)):
@@ -139,7 +147,7 @@ def choose_branch(
 
 
 def candidate_branches(indexed: Iterable[str], supported: BranchRange) -> list[str]:
-    """Return the branches that a first driver may have. Every limit on the branch belongs here."""
+    """Return the branches that a first driver may have. The site's limits apply to their offers."""
     return [branch for branch in indexed if supported.contains(int(branch))]
 
 
@@ -167,12 +175,20 @@ def _chosen(branch: str, support: Support, need: str) -> AutoBranch:
     return AutoBranch(branch, reason, is_last_resort=True)
 
 
-def _describe_no_branch(packages: Packages, supported: BranchRange, packagers: tuple[str, ...]) -> str:
+def _describe_site_choice(branch: str, support: Support, site: SiteChoice) -> str:
+    return f"Branch {branch} is chosen, because this host limits it by {site.origins}. {support.problem}".strip()
+
+
+def _describe_no_branch(
+    packages: Packages, supported: BranchRange, packagers: tuple[str, ...], site: SiteChoice
+) -> str:
     distribution = packages.distribution
     limits = f" It needs {supported.words}." if supported.words else ""
     fix = f"Set repository to a source that has one. {archive_advice(distribution)}".strip()
     if packagers:
         fix = source_advice(distribution, packagers)
+    if site.origins:
+        fix = f"{site.describe_obstacle()} Otherwise: {fix}"
     return (
         f"No repository on this host ({distribution.words}) provides a current driver branch"
         f"{describe_packagers(packagers)} for its GPUs.{limits} {fix}"
@@ -184,12 +200,13 @@ def _current_drivers(
     packages: Packages,
     want_open: bool | None,
     gpus: Sequence[PciGpu],
+    site: SiteChoice,
     packagers: tuple[str, ...],
     branches: Iterable[str],
 ) -> Iterator[Choice]:
     """Yield the driver of each branch that has one. Ubuntu still lists the first build of a retired branch."""
     for branch in branches:
-        target = Target(branch, flavour_for(int(branch), want_open, gpus).name, packagers=packagers)
+        target = Target(branch, flavour_for(int(branch), want_open, gpus).name, packagers=packagers, site=site)
         choice = offered_driver(host, packages, target, "", {}, signed=_needs_signed_module(host))
         if choice and (choice.set.packager == NVIDIA or not next_branch(host.ask, choice.set.driver[:1])):
             yield choice

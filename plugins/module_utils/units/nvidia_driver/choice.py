@@ -38,6 +38,7 @@ from .companions import Companions
 from .foreign import Foreign
 from .kernel_packages import NewKernel, build_packages, headers_package, is_built_for_newer, newer_kernels
 from .packager import describe_packagers, source_advice
+from .site_choice import SiteChoice
 from .successors import loses_metapackage, versions_before_change
 from .target import ModuleFile, Target, branch_of
 
@@ -115,6 +116,8 @@ def choose_packages(
 
 
 def _describe_no_choice(target: Target, installation: Installation, history: History) -> str:
+    if target.site.origins and _best_choice(target._replace(site=SiteChoice()), installation, history):
+        return f"Cannot install driver {target.description}. {target.site.describe_obstacle()}"
     packages = installation.packages
     sets, offered = _offered_sets(target, installation, history, installation.release)
     if unusable := choose(sets, offered, packages, target.branch, target.version):
@@ -346,6 +349,7 @@ def _offered_sets(
         sets = tuple(package_set for package_set in sets if package_set.packager in wanted)
     names = candidate_names(sets, kernel_images(packages))
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets)) if sets else ()
+    offered = target.site.allowed(offered)
     own = tuple(package_set for package_set in sets if package_set.packager in ((packager,) if packager else wanted))
     if choose(_without_modules(own), offered, packages, target.branch, target.version):
         return own, offered

@@ -41,18 +41,18 @@ from ...system.packages.install import (
 )
 from ...system.packages.inventory import read_inventory
 from ...system.packages.locks import INSTALLED, existing_locks, managed_locks
-from ...system.packages.model import InstallOutcome, Package, Packages, Wanted, upstream, version_key
+from ...system.packages.model import InstallOutcome, Offer, Package, Packages, Wanted, upstream, version_key
 from ...system.packages.streams import enable_stream, has_streams, switches_stream
 from .choice import Installation, choose_packages, is_choice_installed, leaves_prebuilt
 from .companions import moving_companions, service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
+from .site_pins import DNF_MODULE, branch_of_stream, enabled_stream
 from .successors import describe_losses, removal_advice, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
 DKMS = "dkms"
 DKMS_MINIMUM = re.compile(r"^(?:Pre-)?Depends:(?:.*,)? dkms(?::any)? \(>= ?([^)\s]+)\)", re.MULTILINE)
-DNF_MODULE = "nvidia-driver"  # of dnf
 DOWNLOADED = "downloaded packages"  # in History.targets
 # Packages that have the driver's version on rpm systems but do not depend on the driver.
 INDEPENDENT = re.compile(r"fabric|fmdrv|nscq|imex|nvsdm|nvlink")
@@ -154,6 +154,7 @@ def _continue_installation(
         choice = choice._replace(set=choice.set._replace(conflicts=(*choice.set.conflicts, ALMALINUX_MODULE)))
     if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
         choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them
+    choice = _in_sites_stream(choice, packages, history)
     is_open = target.flavour == OPEN
     choice, lost = with_successors(choice, is_open, packages, installation.library, installation.companions, history)
     if lost:
@@ -170,6 +171,17 @@ def _continue_installation(
     if changes_packager and target.packagers and NVIDIA not in target.packagers:
         return choice  # without NVIDIA's pin, which would make apt return to its packages
     return with_pin(choice, bool(target.version), packages, history)
+
+
+def _in_sites_stream(choice: Choice, packages: Packages, history: History) -> Choice:
+    """Leave a stream such as open-dkms enabled if it has the driver. Only locks then keep the branch."""
+    stream = enabled_stream(history) if choice.set.stream else ""
+    if not stream or branch_of_stream(stream):
+        return choice
+    shown = offers(packages, history, tuple(name for name, _version in choice.wanted), every=False)
+    if all(Offer(*want) in shown for want in choice.wanted):
+        return choice._replace(set=choice.set._replace(stream="", hold=True))
+    return choice
 
 
 def _flavour_warnings(target: Target, installation: Installation) -> list[str]:

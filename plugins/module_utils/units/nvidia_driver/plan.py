@@ -35,6 +35,7 @@ from .persistence import plan_persistence, plan_persistence_removal
 from .pinning import release_pin
 from .reload import finish_interrupted_reload
 from .settings import Settings
+from .site_choice import SiteChoice
 from .state import State, is_installed, target_of
 from .switch import (
     plan_after_predicted_install,
@@ -73,11 +74,23 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.auto:
         packages = observed.installation.packages if observed.installation else None
         planned = with_branch(planned, observed.auto, packages, history)
+    if observed.site.replaced:
+        planned = _with_replacement_warning(planned, SiteChoice(observed.site.replaced))
     if observed.library is None and observed.loaded is None:
         planned = planned._replace(steps=_with_late_blacklist(tuple(map(_as_first_install, planned.steps))))
     if observed.usage is None:  # it is read only if the loaded driver has to go
         return planned
     return planned._replace(steps=tuple(step._replace(changes_driver=True) for step in planned.steps))
+
+
+def _with_replacement_warning(planned: Plan, replaced: SiteChoice) -> Plan:
+    """Put the warning on the step that moves the pin or the stream, which the next probe no longer finds."""
+    warning = f"{NVIDIA_DRIVER}: The driver that the settings name replaces {replaced.origins}. branch: auto keeps it."
+    first = next((step for step in planned.steps if INSTALL_FOLLOW_UP in step.schedules), None)
+    steps = (
+        step._replace(warning=f"{warning} {step.warning}".strip()) if step is first else step for step in planned.steps
+    )
+    return planned._replace(steps=tuple(steps))
 
 
 def _as_first_install(step: Step) -> Step:

@@ -58,13 +58,14 @@ from .companions import has_stray_service, is_unfinished, probe_companions
 from .components import missing_components, missing_defaults
 from .disabled_modules import describe_disabled
 from .foreign import foreign_driver, lacks_known_module
-from .headers import Kernels, has_module, kernel_globs, probe_kernels
+from .headers import FIRST_INSTALL, Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
 from .packager import require_packagers
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import AUTO, Settings
+from .site_pins import read_site_choice
 from .source import SOURCE, InstalledDriver, beyond_own_sources, is_unread, source_request
 from .state import State, is_installed, is_on_disk, target_of
 from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, UNINSTALLER, ModuleFile, Target, host_gpus, parse_modinfo
@@ -232,8 +233,10 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
             is_desktop = _drives_desktop(host, host_gpus(observed.gpus), has_driver=observed.library is not None)
             observed = observed._replace(drives_desktop=is_desktop)
     except NotKnownYet as error:
+        observed = _with_site_choice(host, settings, observed, history)
         observed = _with_auto_branch(host, settings, observed, history)
         return _after_predicted_install(host, observed, error.after, history)
+    observed = _with_site_choice(host, settings, observed, history)
     observed = _with_auto_branch(host, settings, observed, history)
     observed = _with_packaged_flavour(host, settings, observed)
     observed = _with_package_state(host, settings, observed, history)
@@ -243,6 +246,17 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
     return _with_reload_state(host, observed, history)
 
 
+def _with_site_choice(host: Host, settings: Settings | None, observed: State, history: History) -> State:
+    """Add the site's limits if the host has no driver, or its first one is not complete yet."""
+    if isinstance(host, PredictedHost):
+        host = host.without_steps()
+    has_begun = INSTALL_FOLLOW_UP in history.follow_ups
+    is_first = not (observed.loaded or library_version(host)) or (has_begun and FIRST_INSTALL in history.follow_ups)
+    if settings is None or not (is_first and distribution(host).is_known):
+        return observed
+    return observed._replace(site=read_site_choice(host, settings, history, has_begun=has_begun))
+
+
 def _with_auto_branch(host: Host, settings: Settings | None, observed: State, history: History) -> State:
     """Add what `branch: auto` means here. A predicted installation hides the driver, so check mode ignores it."""
     if settings is None or settings.branch != AUTO:
@@ -250,8 +264,11 @@ def _with_auto_branch(host: Host, settings: Settings | None, observed: State, hi
     if isinstance(host, PredictedHost):
         host = host.without_steps()
     kept = keep_driver(host, loaded_driver(host), read_module_file(host), library_version(host))
-    cards = deciding_gpus(settings.open, observed.gpus)
-    return observed._replace(auto=kept or choose_branch(host, settings.open, cards, history, observed.packagers))
+    want_open = observed.site.is_open if settings.open is None else settings.open
+    cards = deciding_gpus(want_open, observed.gpus)
+    return observed._replace(
+        auto=kept or choose_branch(host, want_open, cards, history, observed.packagers, observed.site)
+    )
 
 
 def _with_packaged_flavour(host: Host, settings: Settings, observed: State) -> State:

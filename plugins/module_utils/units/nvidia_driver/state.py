@@ -25,6 +25,7 @@ from .needrestart import Needrestart
 from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings
+from .site_choice import SiteChoice
 from .source import SOURCE
 from .target import Flavour, ModuleFile, Target, flavour_on_host, host_gpus
 from .upkeep import InTreeDrivers, Nodes
@@ -70,6 +71,7 @@ class State(NamedTuple):
     packaged_flavour: str = ""  # of the installed packages; read only if the running kernel has no module
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows
     other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
+    site: SiteChoice = SiteChoice()  # read only for a first driver
     is_lxc_guest: bool = False  # then only the driver, `installation` and `auto` are read
 
     @property
@@ -89,13 +91,15 @@ def target_of(settings: Settings, observed: State) -> tuple[Target, tuple[str, .
         branch, flavour.name, settings.version, hold, allow_new_kernel, components, packagers=observed.packagers
     )
     notes = _undriven_notes(target, observed) if branch else []
-    return target._replace(is_default_flavour=settings.open is None), (*flavour.notes, *notes)
+    return target._replace(is_default_flavour=settings.open is None, site=observed.site), (*flavour.notes, *notes)
 
 
 def _flavour(branch: str, settings: Settings, observed: State) -> Flavour:
     """Return the flavour that `open` asks for, or else the installed one if it can stay, or else that of the GPUs."""
     auto = observed.auto
     want_open = auto.is_open if auto and settings.open is None else settings.open
+    if want_open is None:
+        want_open = observed.site.is_open
     keep = "" if auto else _installed_flavour(observed)
     driver = _present_driver(observed)
     return flavour_on_host(int(branch), want_open, observed.gpus, driver, keep=keep, version=settings.version)

@@ -15,6 +15,7 @@ from ...errors import Refused, StepFailed
 from ...nvidia.chips import UNKNOWN, PciGpu, describe_pci_gpu, generation
 from ...nvidia.console_cards import can_drive, compute_gpus, old_display_cards
 from ...nvidia.driver import LAST_PROPRIETARY_BRANCH, OPEN, PROPRIETARY, Loaded
+from .site_choice import SiteChoice
 
 # Debian's own packages rename the module's file (see `module_file_names`).
 MODULE_NAMES = ("nvidia", "nvidia-current", "nvidia-current-open")
@@ -52,6 +53,7 @@ class Target(NamedTuple):
     is_default_flavour: bool = False  # `open` is omitted
     is_update: bool = False  # the newest release is wanted, although another is installed
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows; empty if it is omitted
+    site: SiteChoice = SiteChoice()  # only for a first driver
 
     @property
     def request(self) -> str:

@@ -154,6 +154,26 @@ def test_a_bare_host_gets_the_newest_patch_and_the_second_pass_changes_nothing(d
     promises.second_pass_is_quiet(unit(), host, ASKED)
 
 
+@pytest.mark.parametrize(
+    ("distribution", "path", "text"),
+    [
+        ("debian", "/etc/apt/sources.list.d/k8s.list", f"#deb {DEB}/ /\n"),
+        ("rocky9", "/etc/yum.repos.d/k8s.repo", f"[k8s]\nbaseurl={RPM}/\nenabled=0\n"),
+    ],
+)
+def test_a_default_source_that_the_site_has_turned_off_is_not_added(distribution: str, path: str, text: str) -> None:
+    bare = machine(distribution)
+    bare.put(path, text)
+    [wait] = converge_packages(bare).pending
+    assert f"The Kubernetes 1.31 repository is turned off in {path}" in wait.message
+
+    installed = machine(distribution)
+    converge_packages(installed)
+    installed.put(path, text)
+    assert converge_packages(installed).state == "converged"
+    assert [host.text(own) for host in (bare, installed) for own in (SOURCE, REPO)] == [None] * 4
+
+
 def test_apt_reads_the_repository_under_its_own_key() -> None:
     host = machine("debian")
     converge_packages(host)

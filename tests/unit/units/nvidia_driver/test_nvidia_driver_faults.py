@@ -322,6 +322,7 @@ def test_switching_a_stream_shows_the_reset() -> None:
     assert done.state == "converged"
     reset = [line for line in lines(done) if line.startswith("Reset the enabled stream nvidia-driver:550-dkms")]
     assert len(reset) == 1
+    assert "replaces the enabled stream nvidia-driver:550-dkms" in " ".join(done.warnings)
     assert "[e]" in host.streams["580-open"]
     promises.second_pass_is_quiet(UNIT, host, TO_580)
 

@@ -1,0 +1,65 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The limits that a site has put on a host's first driver: pins, version locks and an enabled module stream.
+
+bcd installs exact versions, which neither apt's preferences nor a pinning package would stop. So it applies them to
+the offers itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from ...system.packages.model import Offer, is_driver_version, upstream
+
+
+class Limit(NamedTuple):
+    """One choice of the site. `versions` are the branches or full versions that it allows.
+
+    `is_movable` marks what bcd itself sets up for a branch: NVIDIA's pinning package, or a stream.
+    """
+
+    origin: str
+    fix: str
+    versions: tuple[str, ...]
+    is_open: bool | None = None
+    is_movable: bool = False
+
+    def allows(self, version: str) -> bool:
+        return any(f"{version}.".startswith(f"{allowed}.") for allowed in self.versions)
+
+
+class SiteChoice(NamedTuple):
+    """All limits, the builds that the site has forbidden, and the limits that a named driver replaces."""
+
+    limits: tuple[Limit, ...] = ()
+    forbidden: frozenset[Offer] = frozenset()
+    replaced: tuple[Limit, ...] = ()
+
+    @property
+    def is_open(self) -> bool | None:
+        """The flavour of the enabled stream, if there is one."""
+        return next((limit.is_open for limit in self.limits if limit.is_open is not None), None)
+
+    @property
+    def origins(self) -> str:
+        origins = [limit.origin for limit in self.limits]
+        if self.forbidden:
+            origins.append("a negative pin or an exclusion")
+        return " and ".join(origins)
+
+    def allowed(self, offers: Iterable[Offer]) -> tuple[Offer, ...]:
+        """Return the offers without the drivers that the site rules out."""
+        return tuple(offer for offer in offers if offer not in self.forbidden and self._allows(offer.version))
+
+    def _allows(self, version: str) -> bool:
+        return not is_driver_version(version) or all(limit.allows(upstream(version)) for limit in self.limits)
+
+    def describe_obstacle(self) -> str:
+        """Return the cause and the fix for a driver that only the site's choice rules out."""
+        fixes = [limit.fix for limit in self.limits]
+        if self.forbidden:
+            fixes.append("remove the negative pin or the exclusion")
+        return f"This host limits its driver by {self.origins}. To lift that, {' and '.join(fixes)}."

@@ -1,0 +1,142 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""What a site has set up before bcd's first run: pins, streams, sources that are off, and an LXC guest."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.real.packages import test_auto_branch
+from tests.real.packages.hosts import DRIVER, STAMP, GpuHost, administer, converge
+from tests.real.packages.managers import driver_versions, on
+from tests.real.packages.mirror import FOLDERS, MANAGED_FILES, StockManager
+from tests.real.packages.repositories import NEW, NEWER
+from tests.real.packages.site_repository import publish_debs, repo_file
+from tests.real.packages.test_auto_branch import EARLIER, LATER, OWN, Site
+from tests.real.packages.test_patch_updates import patch
+from tests.real.packages.test_sources import from_mirror
+from tests.unit.fakes import promises
+from tests.unit.fakes.driver_archives import pinning
+from tests.unit.units.nvidia_driver.test_guests import README, into_lxc
+
+libraries_follow_updates = test_auto_branch.libraries_follow_updates
+AUTO = {"branch": "auto", "hold": True}
+PREFERENCES = "/etc/apt/preferences.d/site"
+
+
+def matrix(*values):
+    return pytest.param(*values, marks=pytest.mark.matrix)
+
+
+def prefer(version, priority=1001):
+    text = f"Package: *nvidia*\nPin: version {version}*\nPin-Priority: {priority}\n"
+    return lambda site: site.manager.write(PREFERENCES, text)
+
+
+def run(command):
+    return lambda site: administer(site.host, command)
+
+
+def refresh(site):
+    administer(site.host, "apt-get update" if site.manager.name == "apt" else "dnf makecache")
+
+
+def pin_exactly(site):
+    publish_debs(site.manager, pinning(OWN))
+    refresh(site)
+    administer(site.host, f"apt-get -y install nvidia-driver-pinning-{OWN}")
+
+
+def choice_of(manager):
+    if manager.name == "apt":
+        return manager.read(PREFERENCES), [name for name, _version in manager.installed() if "pinning" in name]
+    return manager.read("/etc/dnf/modules.d/nvidia-driver.module")
+
+
+@pytest.mark.parametrize(
+    ("source", "choose", "driver", "fix"),
+    [
+        ("nvidia", run("apt-get -y install nvidia-driver-pinning-570"), f"{EARLIER} open", ""),
+        ("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
+        matrix("nvidia", pin_exactly, f"{OWN} open", ""),
+        matrix("ubuntu", prefer("580.95"), f"{OWN} open", "/etc/apt/preferences.d"),
+        matrix("ubuntu", prefer("595", -1), f"{NEWER} open", "negative pin"),
+        matrix("el10", run(f"dnf versionlock add nvidia-driver-cuda-3:{OWN}-1.el9"), f"{OWN} open", "versionlock"),
+        matrix("el10", run("dnf versionlock add --raw *nvidia*580*"), f"{NEWER} open", "versionlock"),
+        matrix("el9", run("dnf -y module enable nvidia-driver:open-dkms"), f"{NEWER} open", ""),
+    ],
+)
+def test_a_bare_host_gets_the_driver_that_its_site_chose(tmp_path, monkeypatch, source, choose, driver, fix):
+    site = Site(tmp_path / "manager", source, monkeypatch)
+    site.offer(EARLIER, OWN, NEWER, LATER)
+    refresh(site)
+    choose(site)
+    chosen = choice_of(site.manager)
+
+    if fix:  # a named branch replaces only a pinning package or a stream
+        assert fix in promises.converge_unit(DRIVER, site.host, {"branch": "595"}).failure.message
+    converge(site.host, AUTO)
+
+    assert site.host.running == driver
+    assert choice_of(site.manager) == chosen
+
+
+def define_source(host, *, is_on):
+    manager = host.real
+    url = f"file:///repositories/{FOLDERS[manager.name]}"
+    if manager.name == "apt":
+        path = "/etc/apt/sources.list.d/gpu-vendor.sources"
+        text = f"Types: deb\nURIs: {url}\nSuites: /\nTrusted: yes\nEnabled: {'yes' if is_on else 'no'}\n"
+    else:
+        path = repo_file(manager, "gpu-vendor")
+        text = f"[gpu-vendor]\nname=On demand\nbaseurl={url}\ngpgcheck=0\nenabled={int(is_on)}\n"
+    manager.write(path, text)
+    host.put(path, text)
+    host.files.pop(STAMP, None)
+
+
+@on("ubuntu", "el9", matrix=["sles"])
+def test_a_source_that_is_off_stays_off(tmp_path, distribution):
+    manager = StockManager(tmp_path / "manager", distribution)
+    host = GpuHost(manager)
+    define_source(host, is_on=False)
+    [wait] = promises.converge_unit(DRIVER, host, from_mirror(manager, branch="auto")).pending
+    assert "Turn it on for this run" in wait.message
+    assert not any(map(host.text, MANAGED_FILES))
+
+    define_source(host, is_on=True)
+    converge(host, from_mirror(manager, version=NEW))
+    define_source(host, is_on=False)
+    converge(host, from_mirror(manager, branch="auto", hold=False))
+
+    manager.upgrade_everything()
+    assert driver_versions(manager.installed()) == {NEW}
+    assert not any(map(host.text, MANAGED_FILES))
+
+
+@pytest.mark.parametrize(
+    ("source", "install"),
+    [
+        ("ubuntu", "apt-get -y install libnvidia-compute-580-server"),
+        matrix("el10", "dnf -y install nvidia-driver-cuda-libs"),
+    ],
+)
+def test_an_lxc_guest_keeps_the_libraries_of_the_hypervisors_driver(tmp_path, monkeypatch, source, install):
+    site = Site(tmp_path / "manager", source, monkeypatch)
+    host = site.host
+    site.offer(OWN)
+    host.module_files[host.release] = f"{OWN} open"
+    into_lxc(host.load("nvidia", "nvidia_uvm"))
+    [wait] = promises.converge_unit(DRIVER, host, README).pending
+    assert f"Install those of {OWN}" in wait.message
+
+    refresh(site)
+    administer(host, install)
+    libraries = site.manager.installed()
+    site.offer(OWN, NEWER, LATER)
+    converge(host, README)
+    updates = patch(host)
+
+    assert "the hypervisor's" in updates["left_out"][-1]["message"]
+    assert [it for it in site.manager.installed() if "versionlock" not in it[0]] == libraries

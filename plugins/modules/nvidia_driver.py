@@ -160,6 +160,10 @@ notes:
   - If the kernel requires signed modules, modules signed by the distribution are preferred. An unsigned module is
     reported and not loaded. On Ubuntu, the metapackage for future kernels is also installed if the kernel's own
     metapackage is installed, current and not held.
+  - A first driver follows the host's apt preferences, version locks, pinning package and enabled stream. A named driver
+    replaces only the last two, with a warning.
+  - A vGPU guest without a driver is refused. An LXC guest gets no driver. Its libraries must match the hypervisor's
+    module, and their packages are locked unless O(hold=false).
   - A driver from a C(.run) file, from NVIDIA vGPU software, from RPM Fusion or of unknown origin is accepted if it
     matches the settings. Otherwise the task is refused, and no package is installed over it. A setting that such a
     driver does not need gets a warning. The unit waits if the driver lacks one of the O(components). bcd cannot lock

@@ -11,13 +11,12 @@ from tests.real.packages import test_auto_branch
 from tests.real.packages.hosts import DRIVER, STAMP, GpuHost, administer, converge
 from tests.real.packages.managers import driver_versions, on
 from tests.real.packages.mirror import FOLDERS, MANAGED_FILES, StockManager
-from tests.real.packages.repositories import NEW, NEWER
-from tests.real.packages.site_repository import publish_debs, repo_file
+from tests.real.packages.repositories import LOCK_PLUGIN, NEW, NEWER
+from tests.real.packages.site_repository import repo_file
 from tests.real.packages.test_auto_branch import EARLIER, LATER, OWN, Site
 from tests.real.packages.test_patch_updates import patch
 from tests.real.packages.test_sources import from_mirror
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_archives import pinning
 from tests.unit.units.nvidia_driver.test_guests import README, into_lxc
 
 libraries_follow_updates = test_auto_branch.libraries_follow_updates
@@ -42,10 +41,12 @@ def refresh(site):
     administer(site.host, "apt-get update" if site.manager.name == "apt" else "dnf makecache")
 
 
-def pin_exactly(site):
-    publish_debs(site.manager, pinning(OWN))
-    refresh(site)
-    administer(site.host, f"apt-get -y install nvidia-driver-pinning-{OWN}")
+def lock(specification):
+    def add(site):
+        administer(site.host, f"dnf -y install {LOCK_PLUGIN}")
+        administer(site.host, f"dnf versionlock add {specification}")
+
+    return add
 
 
 def choice_of(manager):
@@ -59,11 +60,11 @@ def choice_of(manager):
     [
         ("nvidia", run("apt-get -y install nvidia-driver-pinning-570"), f"{EARLIER} open", ""),
         ("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
-        matrix("nvidia", pin_exactly, f"{OWN} open", ""),
+        matrix("nvidia", run(f"apt-get -y install nvidia-driver-pinning-{OWN}"), f"{OWN} open", ""),
         matrix("ubuntu", prefer("580.95"), f"{OWN} open", "/etc/apt/preferences.d"),
         matrix("ubuntu", prefer("595", -1), f"{NEWER} open", "negative pin"),
-        matrix("el10", run(f"dnf versionlock add nvidia-driver-cuda-3:{OWN}-1.el9"), f"{OWN} open", "versionlock"),
-        matrix("el10", run("dnf versionlock add --raw *nvidia*580*"), f"{NEWER} open", "versionlock"),
+        matrix("el10", lock(f"nvidia-driver-cuda-3:{OWN}-1.el9"), f"{OWN} open", "versionlock"),
+        matrix("el10", lock("--raw *nvidia*580*"), f"{NEWER} open", "versionlock"),
         matrix("el9", run("dnf -y module enable nvidia-driver:open-dkms"), f"{NEWER} open", ""),
     ],
 )

@@ -20,8 +20,9 @@ from ..slurm_gres.files import BLOCK, PROLOG
 from .placeholders import Placeholders
 
 URL_SEGMENT = re.compile(r"\.?|\$\(ARCH\)|\$basearch|x86_64|aarch64|a(md|rm)64|sbsa|ubuntu\d*|debian\d*|deb|rpm")
+COMMENTED_SOURCE = re.compile(r"(?m)^[ \t]*#[# \t]*deb[ \t]+(?:\[[^\]]*\][ \t]*)?(\w+:\S+[ \t]+\S+)")
 SOURCE_LINE = re.compile(
-    r"(?m)^[ \t]*deb[ \t].*|^\[.*\]|^[ \t]*$"
+    r"(?m)^(?:# |[ \t]*)deb[ \t].*|^\[.*\]|^[ \t]*$"
     r"|^[ \t]*(?i:types:|uris:|suites:|enabled[ \t]*[:=]|baseurl[ \t]*=).*(?:\n[ \t]+(?!\w+[ \t]*=)\S.*)*"
 )
 SLURM_FIELD = re.compile(
@@ -68,8 +69,9 @@ def package_output(text: str, hidden: Placeholders) -> str:
 
 
 def package_source(text: str, hidden: Placeholders) -> str:
-    """Reduce a source file of apt, dnf or zypper."""
-    text = re.sub(r"(?m)^([ \t]*deb[ \t]+)\[[^\]]*\]", r"\1", without_comments(text, hidden))
+    """Reduce a source file of apt, dnf or zypper. A source that is commented out keeps its address."""
+    turned_off = "".join(f"\n# deb {address}" for address in COMMENTED_SOURCE.findall(text))
+    text = re.sub(r"(?m)^([ \t]*deb[ \t]+)\[[^\]]*\]", r"\1", without_comments(text, hidden)) + turned_off
     text = re.sub(r"\?\S*", "", text).replace("$(ARCH)", "$(ARCH)/")  # URL matches no final parenthesis
     return package_output("\n".join(SOURCE_LINE.findall(text)), hidden)
 

@@ -41,6 +41,7 @@ FILES = [
     ("/etc/apt/sources.list", "deb [a=§] https://§:@a.example/§/x?§ stable main # §\n# §\n", "https://a.example/"),
     ("/etc/apt/sources.list.d/a.sources", "URIs: http://a/b\n s3://u:x/§@c/§\nX-Note: §\n §\n", "s3://c/"),
     ("/etc/yum.repos.d/bcd-site.repo", "[a]\nname=§\nbaseurl=https://b/§\n username=§\nmetalink=§\n", "[a]"),
+    ("/etc/apt/sources.list", "#deb [a=§] https://b/c?§ / # §\n# §\n", "# deb https://"),
     ("/etc/zypp/repos.d/a.repo", "[a]\nbaseurl=https://b/c?§\nenabled=0\n", "enabled=0"),
     ("/etc/zypp/repos.d/a.repo", "[a]\nbaseurl=plugin:/susecloud?credentials=§\n", "[a]"),
     ("/etc/dnf/dnf.conf", "[main]\nproxy_username=§\nexclude=nvidia*\n", "[main]\nexclude=nvidia*"),

@@ -114,7 +114,7 @@ def continuing_sets(
         return tuple(sets)
     is_headless = any(stem.startswith("nvidia-headless") for stem in stems)
     is_full = "nvidia-driver" in stems and not is_headless
-    if int(branch) < 590 and (packager != UBUNTU_DESKTOP or is_full):
+    if int(branch) < 590 and (packager != UBUNTU_DESKTOP or is_full or NVIDIA in wanted):
         compute = nvidia_compute_set(branch, is_open, with_tools=not is_full)
         sets.insert(len(sets) if is_headless else 0, compute)
     if is_full:

@@ -105,11 +105,9 @@ def test_nvidias_source_is_added_although_ubuntu_has_the_driver(stock):
     assert site.host.packages == installed
 
 
-def roll_out(site, packager, is_bad=False, **options):
-    before = set(site.host.packages)
-
+def roll_out(site, packager, bad_package=None, **options):
     def break_cuda(_name, perform):
-        site.host.machine.cards[0].cuda = "46" if is_bad and not before <= set(site.host.packages) else ""
+        site.host.machine.cards[0].cuda = "46" if bad_package in site.host.packages else ""
         return perform()
 
     return site.run("rollout", section=section(site.host, packager=packager), hook=break_cuda, rollback=True, **options)
@@ -131,7 +129,7 @@ def test_a_change_of_packager_waits_for_a_rollout_which_rolls_back(stock):
     assert set(host.packages) == before
 
     host.boot()
-    run = roll_out(site, "nvidia", is_bad=True)
+    run = roll_out(site, "nvidia", bad_package=NVIDIAS)
 
     assert run.stats["rolled_back"], run.summary
     assert before <= set(host.packages)
@@ -159,8 +157,9 @@ def test_a_rollout_changes_the_packager_of_the_driver_its_companions_and_its_upd
     converge_section(site, units)
     converge_section(site, section(host, packager=first))
     before = set(host.packages)
-    assert roll_out(site, second, is_bad=True).stats["rolled_back"]
-    assert before <= set(host.packages)
+    failed = roll_out(site, second, bad_package=driver)
+    assert failed.stats["rolled_back"], failed.summary
+    assert {name for name, _version in before - set(host.packages)} <= {"nvidia-open-580"}  # only NVIDIA has it
 
     run = roll_out(site, second, retry=True)
 

@@ -20,6 +20,7 @@ from ...nvidia.package_choice import Choice
 from ...nvidia.package_lineage import installed_packager
 from ...nvidia.package_names import (
     ALMALINUX,
+    ALMALINUX_METAPACKAGE,
     ALMALINUX_MODULE,
     LOCKED_WITH_KERNEL,
     NVIDIA,
@@ -151,7 +152,8 @@ def _continue_installation(
             not_offered(builder, action, f"{gap} {fix}", refreshed)
             return None
     if (old == ALMALINUX or target.packagers) and not choice.set.prebuilt:
-        choice = choice._replace(set=choice.set._replace(conflicts=(*choice.set.conflicts, ALMALINUX_MODULE)))
+        conflicts = (*choice.set.conflicts, ALMALINUX_METAPACKAGE, ALMALINUX_MODULE)  # dnf may remove them in turn
+        choice = choice._replace(set=choice.set._replace(conflicts=conflicts))
     if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
         choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them
     choice = _in_sites_stream(choice, packages, history)

@@ -15,6 +15,7 @@ from tests.real.install import debian_files
 from tests.sim.few_hosts import SYSCTL, build, of_task, state_of
 from tests.sim.marks import in_namespace
 from tests.sim.test_runner import Awx
+from tests.sim.tree import PROFILES
 
 pytestmark = in_namespace
 LOG = "/var/lib/dkms/nvidia/580.105.08/build/make.log"
@@ -137,3 +138,14 @@ def test_no_playbook_prints_a_list(tmp_path, stock, playbook):
     played = build(tmp_path, {"one": SYSCTL}).play(playbook, variables=stock)
     assert re.search(r"(?m)^(one-01:|path: )", played.out), played.out + played.err
     assert "=> {\n" not in played.out
+
+
+@pytest.mark.matrix
+def test_converge_prints_its_choice_of_branch_and_status_the_mixed_pool(tmp_path, stock):
+    sections = {"old": {"nvidia-driver": {"branch": "550"}}, "new": {"nvidia-driver": {"branch": "auto"}}}
+    hosts = build(tmp_path, sections, dict.fromkeys(sections, PROFILES["h100-bare"]._replace(nvswitch=0)))
+    played = hosts.play("converge", variables=stock)
+    [branch] = re.findall(r"new-01: nvidia-driver: Branch (580|595) is the", " ".join(played.err.split()))
+
+    printed = " ".join(hosts.play("status", variables=stock).out.split())
+    assert f"Driver branches differ in the default pool: 550 (1): old-01 {branch} (1): new-01" in printed

@@ -40,7 +40,7 @@ def open_pool(kind, size, faults, seed, write=print):
 @contextmanager
 def open_small_world(world, faults, seed, write=print):
     """Yield one of `SMALL_WORLDS`, with the manual's budget for its size, and an operator who follows the advice."""
-    with _open(SMALL_WORLDS[world], faults, seed, write, "patch") as pool:
+    with _open(SMALL_WORLDS[world], faults, seed, write) as pool:
         pool.set_budget(2)
         pool.operator = Operator(pool)
         yield pool

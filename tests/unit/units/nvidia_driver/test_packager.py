@@ -12,6 +12,7 @@ from tests.unit.fakes.driver_archives import DGX_OS_7, R580_UPDATE
 from tests.unit.fakes.driver_hosts import NEW, bare, converge_driver, running
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver import test_successors
+from tests.unit.units.nvidia_driver.test_secure_boot import ON, SECURE_BOOT
 from tests.unit.units.nvidia_driver.test_successors import HEADLESS, NVIDIAS, converge, pins, refusal
 
 site = test_successors.site
@@ -94,3 +95,15 @@ def test_a_killed_change_is_finished(site):
         converge_driver(host, settings)
     converge(host, settings)
     assert "nvidia-driver-580-server-open" in host.packages
+
+
+@pytest.mark.slow
+def test_secure_boot_gets_the_signed_module_of_the_series_and_keeps_it_without_a_key(site):
+    host = site(())
+    host.put(SECURE_BOOT, ON)
+    converge_driver(host, {"branch": "580", "packager": "ubuntu-desktop"})
+    assert "linux-modules-nvidia-580-open-6.8.0-88-generic" in host.packages
+    assert "dkms" not in host.packages
+    host.boot()
+    assert host.running
+    assert "accepts only signed modules" in refusal(host, {"branch": "580", "packager": "nvidia"})

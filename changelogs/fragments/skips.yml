@@ -8,11 +8,6 @@ breaking_changes:
     rollout, reboot and reset playbooks - an unattended run fails with "It has been skipped since" for a host that it
     has skipped for ``bcd_reboot_overdue_days``, by default 45. To let it skip for ever, set
     ``bcd_maintenance_fail_on_skipped`` to false.
-minor_changes:
-  - >-
-    patch playbook - a host that an administrator has drained or cordoned no longer fails a timer once it is overdue.
-    The summary, the status and the alert ``BcdPatchOverdue`` still report it. To fail the run for it, set
-    ``bcd_patch_fail_on_skipped`` to true.
 bugfixes:
   - >-
     rollout playbook - a host without a working GPU passed as the canary, so a bad change reached the next wave.

@@ -121,8 +121,7 @@ class Judge:
         if run.playbook == "reboot":
             self._check_order()
             self._check_place_for_sick_hosts()
-            overdue = [host for host in self.overdue(run.started - HOUR) if not isinstance(host.fault, AdminDrain)]
-            if silent := [host.name for host in overdue if host.name not in run.named]:
+            if silent := [host.name for host in self.overdue(run.started - HOUR) if host.name not in run.named]:
                 self.report("overdue", f"the run did not fail for {', '.join(silent)}")
         elif not self._has_broken_host():
             self._check_sick_hosts()

@@ -120,8 +120,7 @@ def host_errors(summary: RunSummary, *, is_brief: bool = False) -> dict[str, str
             errors[host] = sentences(f"{host} was skipped: {describe(blocker)}", why)
     for host, why in summary.overdue.items():
         wait = describe(summary.left_out[host]) if host in summary.left_out else ""
-        if host not in summary.parked:
-            errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
+        errors.setdefault(host, sentences(f"{host} is overdue: {why}", wait))
     return errors
 
 

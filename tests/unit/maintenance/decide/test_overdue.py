@@ -11,7 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from tests.unit.maintenance.support.machine import HOLD
 from tests.unit.maintenance.support.timer import Timer
 
-OBSTACLES = [("is_down", True, False), ("tenants", [HOLD], [])]
+OBSTACLES = [("is_down", True, False), ("drained_by", "others", None), ("tenants", [HOLD], [])]
 
 
 @pytest.mark.slow
@@ -34,21 +34,6 @@ def test_a_host_fails_the_run_from_its_45th_day_until_it_is_patched(tmp_path, fi
 
     setattr(pool["a0"], field, free)
     assert not pool.patch("2027-02").end["errors"]
-
-
-@pytest.mark.slow
-def test_a_parked_host_is_listed_as_overdue_and_patched_once_it_is_resumed(tmp_path):
-    pool = Timer(tmp_path, 2, max_unavailable=2)
-    pool["a0"].drained_by = "others"
-    pool.patch()
-    pool.wait(45)
-
-    run = pool.patch("2027-02")
-    assert list(run.stats["overdue"]) == ["a0"]
-    assert not run.end["errors"]
-
-    pool["a0"].drained_by = None
-    assert not pool.patch("2027-02").stats["overdue"]
 
 
 def test_a_timer_whose_request_never_changes_fails(tmp_path):

@@ -85,15 +85,16 @@ def test_a_node_that_slurm_has_set_down_is_not_parked(tmp_path):
 
 
 @each_playbook
-def test_a_parked_node_passes_a_timer_for_months_even_without_power(tmp_path, playbook):
+def test_a_parked_node_fails_a_timer_only_for_its_overdue_patch(tmp_path, playbook):
     pool = Timer(tmp_path, 2)
     pool["a0"].drained_by = "others"
-    for days in (0, 100):
-        assert not by_timer(pool, playbook, days, max_unavailable=2)
+    assert not by_timer(pool, playbook, max_unavailable=2)
+    assert not by_timer(pool, playbook, 44, max_unavailable=2)
+    assert list(by_timer(pool, playbook, 1, max_unavailable=2)) == (["a0"] if playbook == "patch" else [])
 
-    pool["a0"].is_down = True
-    for days in (0, 100):
-        assert not by_timer(pool, playbook, days, max_unavailable=2)
+    for is_down in (False, True):
+        pool["a0"].is_down = is_down
+        assert not by_timer(pool, playbook, 100, max_unavailable=2, bcd_patch_overdue_days=0)
 
 
 @each_playbook
@@ -106,9 +107,8 @@ def test_the_hosts_behind_a_parked_node_become_overdue(tmp_path, playbook):
 
     errors = by_timer(pool, playbook, 1)
 
-    assert list(errors) == ["a1"]
     assert f"set bcd_{playbook}_max_unavailable: 2 for the pool" in errors["a1"]
-    assert not by_timer(pool, playbook, max_unavailable=2)
+    assert "a1" not in by_timer(pool, playbook, max_unavailable=2)
 
 
 @pytest.mark.parametrize("playbook", ["rollout", "reboot", "reset"])

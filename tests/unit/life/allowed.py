@@ -117,6 +117,7 @@ RESIDUE = {
     rf"{STATE}/patch.json (before|after|known|failed|sickness|is_ignored)\.": "Later runs judge a canary by these.",
     rf"{STATE}/patch.json unfinished\.": "The status names a request whose drain the last patch has ended.",
     rf"{STATE}/patch.json left_out\.": "The status names what the last patch has left out, until the next one.",
+    rf"{STATE}/pool-notes.json hosts\.\S+\.claimed_at\.": "A claim on the budget expires, and needs a sick host.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.noted_at\.": "An empty note outdates a sick host's claim on the budget.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.(pair|node|is_sick)\.": "They stand in for a canary that is down.",
     rf"{STATE}/(last-update|patch-watch).json ": "The status shows what the last patch has installed, and its cutoff.",

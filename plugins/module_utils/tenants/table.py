@@ -45,8 +45,7 @@ class Action(Enum):
     RESTART_DOCKER = "restart Docker"
     RESTART_KUBELET = "restart the kubelet"
     LEAVE = "leave the cluster"
-    ROLLOUT = "disrupt a host in a rollout"
-    REBOOT = "reboot with the reboot playbook"
+    ROLLOUT = "disrupt a host in a rollout, a patch or a reboot"
 
 
 class Verdict(Enum):
@@ -210,14 +209,6 @@ RULES = {
         blocked_by=ALL_HOLDS | GUESTS,
         drains=POSSIBLE_WORK,
         accepts=Waivers.CONTAINERS | Waivers.PROCESSES | Waivers.SLURM | Waivers.CORDON | Waivers.LISTING,
-        ends_clients=True,
-    ),
-    # A reboot is how an operator ends the processes that keep an old driver loaded.
-    Action.REBOOT: Rule(
-        blocked_by=ALL_HOLDS | GUESTS,
-        drains=frozenset({Kind.SLURM_JOB}),
-        notes=LOCAL_WORK | {Kind.POD},
-        accepts=Waivers.CORDON,
         ends_clients=True,
     ),
 }

@@ -161,8 +161,8 @@ def reboot_owners(facts: Mapping[str, Any], options: RebootOptions) -> str:
     """Return why holds or guests keep the host up, or "". A Kubernetes hold does while it has pods that will stay."""
     tenants = tenants_of(facts)
     is_idle = options.drain or (options.cordon and all(tenant.kind is not Kind.POD for tenant in tenants))
-    owners = blockers(tenants, Action.REBOOT, waivers=cordon_waiver(facts, is_idle))
-    can_evict = not options.drain and not blockers(owners, Action.REBOOT, waivers=cordon_waiver(facts, True))
+    owners = blockers(tenants, Action.ROLLOUT, waivers=cordon_waiver(facts, is_idle))
+    can_evict = not options.drain and not blockers(owners, Action.ROLLOUT, waivers=cordon_waiver(facts, True))
     override = "evict their pods with -e bcd_reboot_drain=true" if can_evict else WITH_HOLDS
     return "" if options.with_holds else owner_reason(owners, override)
 

@@ -12,6 +12,7 @@ from typing import Any
 from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import describe
 from ...module_utils.tenants.table import Action, Verdict, with_verdict
+from ...module_utils.tenants.waivers import Waivers
 from ..sentences import sentences
 from .host_state import facts_of
 from .tenants import tenants_of
@@ -74,7 +75,10 @@ def describe_reboot(facts: Mapping[str, Any]) -> str:
 
 def describe_work(facts: Mapping[str, Any]) -> str:
     """Name the work on a host's GPUs that its reboot does not wait for, or return ""."""
-    text = describe(with_verdict(tenants_of(facts), Action.REBOOT, Verdict.NOTE))
+    text = describe(
+    waivers = Waivers.SLURM | Waivers.LISTING
+    text = describe(with_verdict(tenants_of(facts), Action.ROLLOUT, Verdict.DRAIN, waivers=waivers))
+    )
     return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
 
 

@@ -279,7 +279,3 @@ def rollout(request, playbook="rollout"):
         assert not late.fleet["a0"].is_changed, "a tenant that arrives during the drain must stop the change too"
     was_drained = not {"save_unverified", "slurm_node drained"}.isdisjoint(run.by_host["a0"])
     yield happened, " ".join((*run.plan["lines"], run.text)), was_drained
-
-
-def reboot(request):
-    return rollout(request, "reboot")

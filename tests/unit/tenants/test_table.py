@@ -110,6 +110,15 @@ def test_a_cell(action, kind, request):
     assert drained in (None, not outlasts_a_drain)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [kind.value for kind in Kind if kind is not Kind.UNLISTED])  # a reboot cures that
+def test_a_reboot_follows_the_rule_of_a_rollout(kind, request):
+    steps = actions.rollout(request, "reboot")
+    getattr(next(steps), kind)()
+    happened, text, _drained = next(steps)
+    assert happened == (verdict_of(Action.ROLLOUT, kind) == ""), text
+
+
 @pytest.mark.parametrize("kind", [kind.value for kind in Kind if kind is not Kind.UNLISTED])  # a reset cures that
 def test_a_reset_takes_no_mig_devices_that_it_cannot_recreate(kind, request):
     host = helped.stand_in(request.getfixturevalue("monkeypatch"), hold_host.hold_host(hold_host.H100))
@@ -172,6 +181,6 @@ def test_an_unreadable_source_blocks_what_its_tenants_would(action, source, requ
     assert not happened, text
 
 
-@pytest.mark.parametrize("action", [Action.BIND, Action.GIVE_TO_SLURM, Action.ROLLOUT, Action.REBOOT])
+@pytest.mark.parametrize("action", [Action.BIND, Action.GIVE_TO_SLURM, Action.ROLLOUT])
 def test_no_kind_of_work_is_overlooked(action):
     assert [kind for kind in WORK if RULES[action].verdict(kind) is Verdict.ALLOW] == []

@@ -14,6 +14,7 @@ from ....module_utils.system.maintenance.updates import (
 )
 from ....module_utils.tenants.model import Tenant, describe
 from ....module_utils.tenants.table import Action, Verdict, with_verdict
+from ....module_utils.tenants.waivers import Waivers
 from ...sentences import sentences
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
@@ -75,7 +76,7 @@ def _reboot_lines(occupancy: Occupancy, work: Work) -> list[Line]:
 
 def _describe_ended_workloads(tenants: Iterable[Tenant]) -> str:
     """Name the workloads on a host's GPUs that its reboot does not wait for, or return ""."""
-    workloads = with_verdict(tenants, Action.REBOOT, Verdict.NOTE)
+    workloads = with_verdict(tenants, Action.ROLLOUT, Verdict.DRAIN, waivers=Waivers.SLURM | Waivers.LISTING)
     return f"The reboot ends what still runs then: {describe(workloads)}." if workloads else ""
 
 

@@ -97,7 +97,8 @@ def test_a_mount_point_may_lie_behind_a_link():
         ("/tmp/a", "tmpfs /tmp tmpfs", "", []),
         ("/home/a", "auto.home /home autofs\nnas:/a /home/a nfs4", "", []),
         ("/srv", "nas:/ /srv nfs4\nnas:/a /srv/a nfs4", "nas:/ /srv nfs4", []),
-        ("/var/lib", "/dev/sda /var/lib/docker ext4\n:/a /var/lib/docker/volumes/a/_data nfs", "", []),
+        ("/var/lib", ":/a /var/lib/docker/volumes/a/_data nfs", "", []),
+        ("/srv", "/dev/sdb /var/lib/docker ext4", "", ["/var/lib/docker"]),
     ],
 )
 def test_which_mounts_of_a_container_will_not_return(bound, mounts, fstab, points):

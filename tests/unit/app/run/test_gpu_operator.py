@@ -80,7 +80,7 @@ def test_the_example_stays_converged_and_the_operators_pods_are_no_workload(host
     assert [level for level, _message in doctor(host)] == ["ok"]
     kinds = {tenant.kind for tenant in read_tenants(host)}
     assert kinds
-    assert all(kinds.isdisjoint(kinds_for(action)) for action in (Action.ROLLOUT, Action.REBOOT, Action.TEST))
+    assert all(kinds.isdisjoint(kinds_for(action)) for action in (Action.ROLLOUT, Action.TEST))
 
 
 @pytest.mark.parametrize(

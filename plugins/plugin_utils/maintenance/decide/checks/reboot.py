@@ -24,8 +24,8 @@ def host_has_hold_or_vm(situation: Situation) -> Reason | None:
     has_pods = any(tenant.kind is Kind.POD for tenant in situation.tenants)
     waiver = situation.cordon_waiver if pods_will_leave or not has_pods else Waivers.NONE
     servers = {guest.pid for guest in situation.guests(servers=True)}
-    found = blockers([it for it in situation.remaining if it.pid not in servers], Action.REBOOT, waivers=waiver)
-    if situation.facts.node and not pods_will_leave and not blockers(found, Action.REBOOT, waivers=Waivers.CORDON):
+    found = blockers([it for it in situation.remaining if it.pid not in servers], Action.ROLLOUT, waivers=waiver)
+    if situation.facts.node and not pods_will_leave and not blockers(found, Action.ROLLOUT, waivers=Waivers.CORDON):
         return describe_owners(
             found, f"evict their pods with the extra variable {situation.options.variable('drain')}=true"
         )

@@ -7,7 +7,7 @@ breaking_changes:
   - >-
     rollout, patch, reboot and reset playbooks - a host is skipped with ``The reboot would end these jobs`` beside a
     training run or a running notebook cell that has no GPU open, or with ``Cannot tell whether a job runs``. To reboot
-    it as before, set ``bcd_maintenance_ignore_declared_jobs: true``.
+    it regardless, add ``-e bcd_maintenance_ignore_declared_jobs=true`` to the command.
   - >-
     kube_node module - ``state: drained`` fails with ``did not finish``, because it waits for a Job's pod, a pod without
     a controller or one labelled as a job. To evict them as before, set ``wait_for_jobs: false``.

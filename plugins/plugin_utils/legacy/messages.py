@@ -75,10 +75,8 @@ def describe_reboot(facts: Mapping[str, Any]) -> str:
 
 def describe_work(facts: Mapping[str, Any]) -> str:
     """Name the work on a host's GPUs that its reboot does not wait for, or return ""."""
-    text = describe(
     waivers = Waivers.SLURM | Waivers.LISTING
     text = describe(with_verdict(tenants_of(facts), Action.ROLLOUT, Verdict.DRAIN, waivers=waivers))
-    )
     return text and f"The reboot ends what still runs then: {text}. {WORK_ADVICE}"
 
 

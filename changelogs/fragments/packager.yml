@@ -7,5 +7,5 @@ minor_changes:
 breaking_changes:
   - >-
     nvidia-driver unit - a bare Ubuntu host that prefers NVIDIA's repository, as with ``cuda-keyring``, gets NVIDIA's
-    packages, so that installing ``nvlink5`` no longer removes the driver. For Ubuntu's packages and their signed
-    modules, set ``packager: ubuntu-server``.
+    packages, so that installing ``nvlink5`` no longer removes the driver. Under Secure Boot, a host without an enrolled
+    key still gets Ubuntu's signed module. For Ubuntu's packages on every host, set ``packager: ubuntu-server``.

@@ -21,7 +21,7 @@ from ...nvidia.console_cards import compute_gpus
 from ...nvidia.driver import OPEN, Loaded
 from ...nvidia.package_choice import Choice
 from ...nvidia.package_globs import package_globs
-from ...nvidia.package_names import NVIDIA, archive_advice
+from ...nvidia.package_names import NVIDIA, UBUNTU_SERVER, archive_advice
 from ...nvidia.packagers import preferred_packagers
 from ...nvidia.signed_modules import dkms_key_steps
 from ...system.kernel.secure_boot import signature_requirement
@@ -125,9 +125,8 @@ def choose_branch(
     indexed = indexed_branches(host, packages)
     support = read_support(host, candidate_branches(indexed, supported))
     drivers = partial(_current_drivers, host, packages, want_open, gpus, site)
-    preferred = () if packagers else preferred_packagers(host.ask, packages.distribution, packages.installed)
-    if preferred and any(drivers(preferred, support)):
-        packagers = preferred
+    if not packagers:
+        packagers = next((it for it in _packagers_to_try(host, packages) if any(drivers(it, support))), ())
     chosen = _best_usable(host, packages, drivers(packagers, support), support, history)
     if chosen is None:
         return AutoBranch("", _describe_no_branch(packages, supported, packagers, site))
@@ -144,6 +143,15 @@ def choose_branch(
     if supported.last and supported.last < max(map(int, indexed)):
         return chosen._replace(reason=f"{chosen.reason} This host needs {supported.words}.")
     return chosen
+
+
+def _packagers_to_try(host: Host, packages: Packages) -> Iterator[tuple[str, ...]]:
+    """Yield the packagers that apt prefers, after Ubuntu's if the kernel would reject NVIDIA's module."""
+    preferred = preferred_packagers(host.ask, packages.distribution, packages.installed)
+    if preferred == (NVIDIA,) and packages.distribution.is_ubuntu and _needs_signed_module(host):
+        yield (UBUNTU_SERVER,)
+    if preferred:
+        yield preferred
 
 
 def candidate_branches(indexed: Iterable[str], supported: BranchRange) -> list[str]:

@@ -24,7 +24,7 @@ from ...nvidia.package_choice import (
     offered_versions,
 )
 from ...nvidia.package_lineage import continuing_sets, installed_packager
-from ...nvidia.package_names import PackageSet, archive_advice
+from ...nvidia.package_names import NVIDIA, PackageSet, archive_advice
 from ...nvidia.packagers import preferred_packagers
 from ...nvidia.retired_branch import describe_retirement
 from ...system.packages.backends import is_installed
@@ -157,10 +157,12 @@ def _advise_branches(target: Target, installation: Installation, history: Histor
     packages = installation.packages
     installable = installable_branches(packages, history, installation.release, target.packagers)
     branches = [it for it in installable if it != target.branch]
-    if target.packagers:
-        available = f"Available branches: {', '.join(branches)}." if branches else ""
-        return join_texts(available, source_advice(packages.distribution, target.packagers))
     components = archive_advice(packages.distribution)
+    if target.packagers:
+        available = f"Available branches: {', '.join(branches)}. Set branch to one of them." if branches else ""
+        if branches and NVIDIA not in target.packagers:
+            return join_texts(available, components)
+        return join_texts(available, source_advice(packages.distribution, target.packagers))
     if not branches:
         return join_texts("Set repository to a source that provides it, or add one to the host's image.", components)
     advice = f"Available branches: {', '.join(branches)}. {CHOOSE_ANOTHER}"
@@ -336,7 +338,8 @@ def _offered_sets(
     """Return the target's package sets for a kernel, and what the index offers of them.
 
     Only the named packagers' sets count. If none is named, the packager is a rollback's, or the installed driver's,
-    or the one that apt prefers. Other sets then count only if that one does not offer the target.
+    or the one that apt prefers. Other sets then count only if that one does not offer the target. A signed module
+    comes before apt's preference if the kernel would reject what DKMS builds.
     """
     packages = installation.packages
     is_open = target.flavour == OPEN
@@ -351,9 +354,12 @@ def _offered_sets(
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets)) if sets else ()
     offered = target.site.allowed(offered)
     own = tuple(package_set for package_set in sets if package_set.packager in ((packager,) if packager else wanted))
-    if choose(_without_modules(own), offered, packages, target.branch, target.version):
-        return own, offered
-    return sets, offered
+    if not choose(_without_modules(own), offered, packages, target.branch, target.version):
+        return sets, offered
+    if installation.key_steps and not packager:
+        signed = (package_set for package_set in sets if package_set.prebuilt and package_set not in own)
+        own = tuple(sorted((*own, *signed), key=lambda package_set: not package_set.prebuilt))
+    return own, offered
 
 
 def is_choice_installed(observed: Packages, choice: Choice) -> bool:

@@ -28,6 +28,7 @@ from ...nvidia.package_names import (
     archive_advice,
     component_packages,
 )
+from ...nvidia.packagers import SETTING_OF, preferred_packagers
 from ...system.packages.apt import depends_query
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh
@@ -143,6 +144,8 @@ def _continue_installation(
     if leaves_prebuilt(packages, choice):
         gap = f"{UNIT}: Driver {choice.version} has no prebuilt module for this kernel, so DKMS builds it."
         warnings.append(f"{gap} The host keeps DKMS for later drivers, also in a rollback.")
+    if not (old or target.packagers):
+        warnings += _priority_warnings(choice, installation, history)
     changes_packager = old not in ("", choice.set.packager)
     if changes_packager and choice.set.packager not in (installation.rollback_packager, *target.packagers):
         gap = f"{UNIT}: The host has {old}, but no repository offers them for {target.request}."
@@ -184,6 +187,22 @@ def _in_sites_stream(choice: Choice, packages: Packages, history: History) -> Ch
     if all(Offer(*want) in shown for want in choice.wanted):
         return choice._replace(set=choice.set._replace(stream="", hold=True))
     return choice
+
+
+def _priority_warnings(choice: Choice, installation: Installation, history: History) -> list[str]:
+    """Say why a first driver is a signed one, although apt prefers another packager."""
+    if not (installation.key_steps and choice.set.prebuilt):
+        return []
+    packages = installation.packages
+    preferred = preferred_packagers(history.ask, packages.distribution, packages.installed)
+    if not preferred or choice.set.packager in preferred:
+        return []
+    warning = (
+        f"{UNIT}: apt prefers {preferred[0]}, but the kernel accepts only signed modules and DKMS has no enrolled key. "
+        f"So the host gets {choice.set.packager}, whose module is signed. For {preferred[0]}, set packager to "
+        f"{SETTING_OF[preferred[0]]} and enroll a key."
+    )
+    return [warning]
 
 
 def _flavour_warnings(target: Target, installation: Installation) -> list[str]:

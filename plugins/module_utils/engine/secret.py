@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..formats.redaction import MASK, mask
 
@@ -72,6 +72,7 @@ class RunContext(NamedTuple):
     unselected: frozenset[str] = frozenset()  # the section's units that the option `only` leaves out
     writes_cdi_spec: bool = False  # one of `units` regenerates NVIDIA's CDI spec
     open_driver: bool | None = None  # the setting `open` of nvidia-driver, if that is one of `units`
+    driver: Mapping[str, Any] = {}  # the unchecked settings of nvidia-driver, if the run's section has them
     postpones_shared: bool = False  # the unit stops at a step that `is_shared`, and is reconciled again later
     postponed: Mapping[str, Step] = {}  # by unit: the shared step at which it has stopped
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from ..engine.host import Host
 from ..errors import NotReady, StepFailed
 from ..nvidia import fabric, pci
+from ..nvidia.console_cards import read_skipped_console
 from ..nvidia.driver import has_mismatch, library_version, loaded_driver
 from ..nvidia.gpu import field_value
 from ..nvidia.smi.client import MODES, query_shared
@@ -43,7 +44,7 @@ def _should_be_loaded(host: Host) -> bool:
     """The library alone is no driver, because other packages depend on it."""
     if loaded_driver(host) or not (library_version(host) and host.which("nvidia-smi")):
         return False
-    return any(
+    return not read_skipped_console(host) and any(
         driver in NOT_FOR_GUESTS and is_offered(host, address)
         for address, _model, driver in pci.list_display_devices(host)
     )

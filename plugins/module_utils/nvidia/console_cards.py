@@ -5,12 +5,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from ..engine.host import Host
+from ..engine.state_files import StateFiles
+from ..engine.unit_names import NVIDIA_DRIVER
+from ..errors import StepFailed
 from . import pci
 from .chips import PciGpu, describe_pci_gpu, generation
-from .driver import OPEN, Loaded, loaded_driver
+from .driver import OPEN, PROPRIETARY, Loaded, library_version, loaded_driver
 
 # The device IDs of the small chips before Turing, by pci.ids: the GT 710 and GT 1030, the Quadro K620 and P400. The
 # gaps hold the chips of Tesla boards since Kepler.
@@ -64,7 +69,54 @@ def read_compute_gpus(host: Host) -> tuple[PciGpu, ...]:
 
 
 def read_undriven_console(host: Host) -> tuple[PciGpu, ...]:
-    """Return the console's cards that the loaded driver does not support. Nothing should expect them to respond."""
+    """Return the console's cards that the host's driver does not support. Nothing should expect them to respond."""
+    if skipped := read_skipped_console(host):
+        return skipped
     own = [gpu for gpu in pci.gpus(host) if not gpu.is_on_vfio]
     driver = loaded_driver(host) if old_display_cards(own) else None
     return tuple(gpu for gpu in console_cards(own, driver) if driver and not can_drive(gpu, driver))
+
+
+def read_skipped_console(host: Host, settings: Mapping[str, Any] | None = None) -> tuple[PciGpu, ...]:
+    """Return the host's only cards if all are small, and neither the named driver nor an installed one drives any.
+
+    `settings` are those of nvidia-driver in wire form, by default the last applied ones. A loaded driver shows that
+    another GPU has fallen off the bus, unless the vfio unit has taken that.
+    """
+    own = tuple(gpu for gpu in pci.gpus(host) if not gpu.is_on_vfio)
+    if not own or not all(map(_is_small, own)):
+        return ()
+    named = _named_driver(_applied_settings(host) if settings is None else settings)
+    if named is None or _drives_any(named, own):
+        return ()
+    loaded = loaded_driver(host)
+    if loaded and not host.exists(pci.VFIO_SCRIPT):
+        return ()
+    library = library_version(host)
+    present = loaded or (Loaded(library, PROPRIETARY) if library else None)
+    return () if present and _drives_any(present, own) else own
+
+
+def _drives_any(driver: Loaded, gpus: Sequence[PciGpu]) -> bool:
+    return any(can_drive(gpu, driver) for gpu in gpus)
+
+
+def _named_driver(settings: Mapping[str, Any]) -> Loaded | None:
+    """Return the driver that a small card would get, or None for `auto`. The settings may not have been checked yet."""
+    branch = re.match(r"[0-9]{1,4}", str(settings.get("version") or settings.get("branch")))
+    return Loaded(branch[0], OPEN if settings.get("open") else PROPRIETARY) if branch else None
+
+
+def _applied_settings(host: Host) -> Mapping[str, Any]:
+    try:
+        return dict(StateFiles(host).applied().get(NVIDIA_DRIVER, {}))
+    except StepFailed:  # only root can read them
+        return {}
+
+
+def describe_skipped_console(gpus: Sequence[PciGpu]) -> str:
+    cards = " or ".join(map(describe_pci_gpu, gpus))
+    return (
+        f"Skipped the driver: the one that the settings name does not support the console's card {cards}, and this "
+        "host has no other GPU for it. To give that card a driver, set branch to auto and leave open unset."
+    )

@@ -84,6 +84,52 @@ def test_the_setting_and_then_the_priorities_decide_for_a_bare_host(stock, prior
     assert package in host.packages
 
 
+def under_secure_boot(image, source="earlier"):
+    """Return a bare host with cuda-keyring. The source `earlier` has a signed module for its running kernel."""
+    host = image("ubuntu", secure_boot=True, without=("restricted", "multiverse"))
+    host.real.enable(source)
+    add_nvidias_source(host, 600)
+    return host
+
+
+@matrix
+@pytest.mark.parametrize("branch", ["auto", "580"])
+def test_a_signed_module_wins_over_the_priorities(image, branch):
+    host, settings = under_secure_boot(image), {"branch": branch, "hold": True, "repository": "vendor"}
+    outcome = converge(host, settings)
+    assert host.modules[host.release] == (NEW, "Canonical Ltd.")
+    assert host.machine.loaded == NEW
+    assert "For NVIDIA's packages, set packager to nvidia and enroll a key." in " ".join(outcome.warnings)
+    assert not converge(host, settings).changed
+
+
+@matrix
+def test_a_signed_module_for_a_newer_kernel_wins_too(image):
+    host = under_secure_boot(image, "restricted")
+    assert "set allow_new_kernel" in refusal(host, {"branch": "auto"})
+
+
+@matrix
+def test_a_host_with_its_own_key_follows_the_priorities(image):
+    host = under_secure_boot(image)
+    host.has_own_key = True
+    host.put("/etc/dkms/framework.conf", "mok_certificate=/root/mok.der\n")
+    converge(host, {"branch": "auto"})
+    assert "nvidia-dkms-open" in dict(host.packages)
+
+
+@matrix
+def test_the_advice_leads_from_nvidias_rejected_module_to_ubuntus(image):
+    host = under_secure_boot(image)
+    rejected = promises.converge_unit(DRIVER, host, {"branch": "auto", "packager": "nvidia"})
+    assert "set packager to ubuntu-server" in rejected.failure.message
+    lacking = promises.converge_unit(DRIVER, host, {"branch": "auto", "packager": "ubuntu-server"})
+    assert "Available branches: 580. Set branch to one of them." in lacking.failure.message
+    assert "change packager" not in lacking.failure.message
+    converge(host, {"branch": "580", "packager": "ubuntu-server"})
+    assert host.modules[host.release] == (NEW, "Canonical Ltd.")
+
+
 @matrix
 def test_a_host_in_service_ignores_the_priorities(stock):
     host = stock("ubuntu", "nvidia-headless-580-server-open nvidia-utils-580-server").host

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
 
 from ...engine.codes import Disruption
 from ...engine.host import Host
@@ -67,8 +68,9 @@ def reconcile_units(
     that it cannot have removed. A shared step that another unit may need too runs in the second round, in the first
     unit that reached it, because check mode cannot always predict the later unit.
     """
-    context = context._replace(units=_staying(requests))
-    context = context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)), open_driver=_open_driver(requests))
+    driver = _driver_settings(requests)
+    context = context._replace(units=_staying(requests), driver=driver or context.driver)
+    context = context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)), open_driver=driver.get("open"))
     outcomes: dict[str, Outcome] = {}
     due = {request.unit for request in requests}
     sharing = due.intersection(WITH_SHARED_STEP)  # until their first reconcile
@@ -116,11 +118,11 @@ def _writes_cdi_spec(request: UnitRequest) -> bool:
     return request.settings.get("cdi") is not False
 
 
-def _open_driver(requests: Sequence[UnitRequest]) -> bool | None:
+def _driver_settings(requests: Sequence[UnitRequest]) -> Mapping[str, Any]:
     for request in requests:
         if request.unit == NVIDIA_DRIVER and not request.leaves and isinstance(request.settings, Mapping):
-            return request.settings.get("open")
-    return None
+            return request.settings
+    return {}
 
 
 def reconcile_unit(
@@ -208,6 +210,7 @@ def reconcile_selected(
     """
     selected = [request for request in requests if request.unit in only]
     others = [request for request in requests if request.unit not in only]
+    context = context._replace(driver=_driver_settings(requests))
     beside_others = context._replace(unselected=_staying(others))
     outcomes = reconcile_units(selected, catalog, host, records, max_disruption, beside_others)
     predicted = host if host.predicted else PredictedHost(host)

@@ -21,6 +21,7 @@ from ...holds.passthrough import gpus_on_vfio
 from ...installation import SCRIPT
 from ...nvidia import pci
 from ...nvidia.clients import is_service_program
+from ...nvidia.console_cards import read_skipped_console
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
 from ...system.slurm import drain
@@ -114,7 +115,7 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
     record = read_record(host)
     path = _conf_path(host, settings, record)
     if path is None:
-        return State(on_bus=len(pci.gpus(host)) if settings.path else 0)
+        return State(on_bus=len(pci.gpus(host)) - len(read_skipped_console(host)) if settings.path else 0)
     systemd = probe_systemd(host)
     slurmd = ""
     if has_unit(host, SERVICE) and systemd.running:

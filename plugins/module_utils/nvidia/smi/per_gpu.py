@@ -12,6 +12,7 @@ from ...engine.predicted_host import Unknown, deferred, is_known
 from ...errors import Hung, NotReady, StepFailed
 from ...formats.pci_address import normalize_pci_address
 from .. import driver, pci
+from ..console_cards import read_skipped_console
 from ..gpu import Gpu, field_value
 from . import client
 from .client import IDENTITY_FIELDS
@@ -33,16 +34,20 @@ def has_driver(host: Host) -> bool:
 def query_gpu_rows(host: Host) -> Rows:
     """Return every GPU with its row. A failed GPU's row raises its error when used.
 
-    Raise NotReady if GPUs are waiting for a driver. GPUs bound to vfio-pci do not count.
+    Raise NotReady if GPUs are waiting for a driver. GPUs bound to vfio-pci and skipped ones do not count.
     """
-    if has_driver(host) and not pci.has_taken_all(host):
+    if has_driver(host) and not _has_lost_all_to_vfio(host):
         return each_gpu(host, FIELDS)
     waiting = sum(not gpu.is_on_vfio for gpu in pci.gpus(host))
-    if waiting:
+    if waiting and not read_skipped_console(host):
         raise NotReady(
             f"Found {waiting} NVIDIA GPU(s) on the PCI bus, but no driver yet. The nvidia-driver unit installs it."
         )
     return ()
+
+
+def _has_lost_all_to_vfio(host: Host) -> bool:
+    return host.exists(pci.VFIO_SCRIPT) and (pci.has_taken_all(host) or bool(read_skipped_console(host)))
 
 
 def each_gpu(host: Host, fields: tuple[str, ...]) -> Rows:

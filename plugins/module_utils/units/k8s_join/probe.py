@@ -14,6 +14,7 @@ from ...engine.predicted_host import deferred, is_known
 from ...engine.root_config import read_host_config
 from ...errors import Refused, StepFailed, Unreadable
 from ...formats.text import unescape_octal
+from ...nvidia.console_cards import read_skipped_console
 from ...nvidia.driver import DRIVER, driver_gpus, loaded_driver
 from ...nvidia.pci import gpus as pci_gpus
 from ...nvidia.smi.per_gpu import has_driver
@@ -231,7 +232,8 @@ def summarize_gpus(host: Host) -> Gpus | None:
     """Summarize the GPUs bound to the driver. Return None while a GPU waits for the driver or cannot be identified."""
 
     if not host.exists(DRIVER):
-        return None if any(not gpu.is_on_vfio for gpu in pci_gpus(host)) else Gpus()
+        is_waiting = any(not gpu.is_on_vfio for gpu in pci_gpus(host)) and not read_skipped_console(host)
+        return None if is_waiting else Gpus()
 
     bound = driver_gpus(host)
     driver = loaded_driver(host)

@@ -5,13 +5,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused, join_texts
-from ...nvidia.package_names import ALMALINUX, NVIDIA, archive_advice
+from ...nvidia.package_names import ALMALINUX, NVIDIA, archive_advice, ubuntu_packager
 from ...nvidia.packagers import SETTING_OF, named_packagers, packagers_of
 from ...system.distribution import Distribution
+from ...system.packages.model import Package
+
+SIGNED_PACKAGER = "To get a signed module without enrolling a key, set packager to ubuntu-server."
 
 
 def require_packagers(distribution: Distribution, setting: str) -> tuple[str, ...]:
@@ -29,6 +32,13 @@ def require_packagers(distribution: Distribution, setting: str) -> tuple[str, ..
 def describe_packagers(packagers: Collection[str]) -> str:
     """Return the words that follow a driver in a message: " from NVIDIA's packages", or "" for any packager."""
     return f" from {' or '.join(packagers)}" if packagers else ""
+
+
+def signed_packager_advice(distribution: Distribution, installed: Mapping[str, Package]) -> str:
+    """Name the packager whose module needs no key, if the host has NVIDIA's on Ubuntu."""
+    modules = (package for name, package in installed.items() if name.startswith("nvidia-dkms"))
+    is_nvidias = any(ubuntu_packager(package.name, package.version) == NVIDIA for package in modules)
+    return SIGNED_PACKAGER if distribution.is_ubuntu and is_nvidias else ""
 
 
 def source_advice(distribution: Distribution, packagers: Collection[str]) -> str:

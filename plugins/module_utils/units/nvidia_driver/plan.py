@@ -12,8 +12,7 @@ from __future__ import annotations
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.step import Step
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
-from ...nvidia.chips import PciGpu
-from ...nvidia.console_cards import compute_gpus
+from ...nvidia.console_cards import compute_gpus, describe_skipped_console
 from ...nvidia.driver import Loaded
 from ...nvidia.kernel_lock import is_prebuilt, kernel_setting, settle_kernel_lock, unlocked_selectors
 from ...nvidia.retired_branch import report_retirement
@@ -133,7 +132,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         builder.warn("Skipped the driver: the image has no kernel. Install the kernel's package first.")
         return builder.plan()
     if has_nothing_to_do(observed):
-        builder.advise(_no_gpu_note(observed.gpus))
+        builder.advise(_no_gpu_note(observed))
         return builder.plan()
     target, notes = target_of(settings, observed)
     builder.advise(*notes)
@@ -279,11 +278,14 @@ def plan_lock_upkeep(builder: PlanBuilder, observed: State, history: History) ->
 
 def has_nothing_to_do(observed: State) -> bool:
     """Return whether the host has no GPU for the driver, as in a mixed pool. An image needs only a kernel."""
-    return observed.loaded is None and not host_gpus(observed.gpus) and not observed.image_kernel
+    has_gpu = bool(host_gpus(observed.gpus)) and not observed.skipped_console
+    return observed.loaded is None and not has_gpu and not observed.image_kernel
 
 
-def _no_gpu_note(gpus: tuple[PciGpu, ...]) -> str:
-    if gpus:
+def _no_gpu_note(observed: State) -> str:
+    if observed.skipped_console:
+        return describe_skipped_console(observed.skipped_console)
+    if observed.gpus:
         return "Skipped the driver: every NVIDIA GPU on this host is bound to vfio-pci for virtual machines."
     return "Skipped the driver: this host has no NVIDIA GPU on its PCI bus. For an image, set target: image."
 

@@ -14,6 +14,7 @@ from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotKnownYet, StepFailed
 from ...nvidia import driver, gpu_operator
 from ...nvidia.chips import PciGpu
+from ...nvidia.console_cards import read_skipped_console
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, PROPRIETARY, driver_gpus, library_version, loaded_driver
 from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
@@ -60,7 +61,7 @@ from .disabled_modules import describe_disabled
 from .foreign import foreign_driver, lacks_known_module
 from .headers import FIRST_INSTALL, Kernels, has_module, kernel_globs, probe_kernels
 from .needrestart import probe_needrestart
-from .packager import require_packagers
+from .packager import require_packagers, signed_packager_advice
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -208,8 +209,11 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
     if host.is_image:
         observed = observed._replace(image_kernel=running_release(host))
     try:
+        if settings and not host.is_image:
+            named = {"branch": settings.branch, "open": settings.open}
+            observed = observed._replace(skipped_console=read_skipped_console(host, named))
         # A driver that has lost its last GPU to the vfio unit could not be loaded again, so it is left alone.
-        if not (settings and has_taken_all(host)):
+        if not (observed.skipped_console or (settings and has_taken_all(host))):
             observed = observed._replace(loaded=loaded_driver(host))
         if settings and has_nothing_to_do(observed):
             return observed
@@ -365,6 +369,7 @@ def _with_reload_state(host: Host, observed: State, history: History) -> State:
     return observed._replace(
         signature_requirement=signature_requirement(host),
         signature_problem=problem,
+        signed_packager_advice=signed_packager_advice(distribution(host), observed.packages),
         disabled_modules="" if host.is_image else describe_disabled(host, (CORE_MODULE, UVM)),
         stale=deferred(_existing_uvm_nodes, host),
     )

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, remove, run
+from ...errors import KEY_REJECTED
 from ...nvidia.chips import PciGpu
 from ...nvidia.clients import Role, services_of
 from ...nvidia.device_nodes import UVM_NODES
@@ -156,15 +157,19 @@ def plan_load(
     history: History,
     others: tuple[str, ...],
     disruption: Disruption,
+    key_advice: str = "",
 ) -> None:
-    """Load nvidia and nvidia_uvm, then `others`, the modules that depended on the previous driver."""
+    """Load nvidia and nvidia_uvm, then `others`, the modules that depended on the previous driver.
+
+    `key_advice` is added to the error if the kernel rejects the module's key.
+    """
     builder.add(
         run(
             ("modprobe", "nvidia"),
             "Load kernel module nvidia",
             disruption=disruption,
             effects=(*driver_effects(gpus, after), *(Effect("unknown", path, after) for path, _minor in UVM_NODES)),
-        ),
+        )._replace(causes=((KEY_REJECTED, key_advice),) if key_advice else ()),
         load_uvm(disruption),
     )
     for name in others:

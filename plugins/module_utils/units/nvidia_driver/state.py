@@ -55,6 +55,7 @@ class State(NamedTuple):
     installation: Installation | None = None  # read only if the packages must be checked
     signature_requirement: str = ""  # why the kernel rejects unsigned modules; read only before loading one
     signature_problem: str = ""  # why it rejects the one on disk, and the steps to fix that
+    signed_packager_advice: str = ""  # the other fix, if another packager signs the module
     disabled_modules: str = ""  # the lines in modprobe.d that keep a missing module from loading, as a message
     known_after: str = ""  # in check mode, the event after which the driver's state is known
     locks: Packages | None = None  # the packages, if their locks or the record of those may need an update
@@ -72,6 +73,7 @@ class State(NamedTuple):
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows
     other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
     site: SiteChoice = SiteChoice()  # read only for a first driver
+    skipped_console: tuple[PciGpu, ...] = ()  # the host's only cards, if they stay without a driver
     is_lxc_guest: bool = False  # then only the driver, `installation` and `auto` are read
 
     @property

@@ -237,7 +237,7 @@ def _plan_reload(builder: PlanBuilder, target: Target, observed: State, history:
     if blocker:
         if observed.signature_problem and not installs:
             alternative = describe_signed_alternative(target, observed.installation, history)
-            builder.wait_for_site(f"{blocker[1]}\n{alternative}".rstrip())
+            builder.wait_for_site(f"{blocker[1]}\n{alternative or observed.signed_packager_advice}".rstrip())
         elif not installs:  # an installation is followed by a probe, so a failed one asks for no reboot
             builder.wait(*blocker)
         if observed.loaded:
@@ -246,11 +246,12 @@ def _plan_reload(builder: PlanBuilder, target: Target, observed: State, history:
     usage = observed.usage or DriverUsage()
     others = tuple(dict.fromkeys((*dependent_modules(usage), *pending_modules(history))))
     after = LOADED if installs else "the driver is loaded"
+    disruption: Disruption = "gpu" if observed.loaded else "none"
     with builder.group(DRIVER_GROUP):
         if observed.loaded:
             plan_unload(builder, usage, observed.loaded, history)
-        remove_uvm_nodes(builder, observed.stale, "gpu" if observed.loaded else "none")
-        plan_load(builder, observed.gpus, after, history, others, "gpu" if observed.loaded else "none")
+        remove_uvm_nodes(builder, observed.stale, disruption)
+        plan_load(builder, observed.gpus, after, history, others, disruption, observed.signed_packager_advice)
     _start_services(builder, services_to_restart(usage, history), observed)
 
 

@@ -114,3 +114,46 @@ def test_neither_doctor_nor_verify_misses_the_consoles_card():
     assert not [error for error in gpus.errors if "does not support" in error]
     assert SECOND in gpus.console[0]
     assert [gpu.address for gpu in read_bus(host).available] == ["0000:01:00.0"]
+
+
+@pytest.mark.parametrize(
+    ("gpus", "settings"),
+    [
+        ((GT710,), {"branch": "580", "hold": True}),
+        ((GT710,), {"version": NEW}),
+        ((GT1030,), {"branch": "580", "open": True}),
+        ((GT710, GT1030), {"branch": "595"}),
+    ],
+)
+def test_a_host_with_only_cards_for_the_console_is_skipped(gpus, settings):
+    host = bare(*gpus)
+    outcome = promises.check_is_truthful(UNIT, lambda: host, settings)
+    assert outcome.state == "converged"
+    assert not outcome.changed
+    assert "does not support the console's card 0000:01:00.0" in notes(outcome)
+
+    assert converge_driver(host, AUTO).state == "converged"  # as the note advises
+    assert host.running
+
+
+@pytest.mark.parametrize("gpus", [(V100,), (GTX1080TI,), (V100, GT710)])
+def test_an_old_gpu_that_may_compute_is_not_skipped(gpus):
+    assert "needs branch 580 or earlier" in converge_driver(bare(*gpus), {"branch": "595"}).failure.message
+
+
+def test_a_consoles_card_with_a_driver_is_not_skipped():
+    host = bare(GT710)
+    converge_driver(host, {"branch": "470"})
+    assert "needs branch 470 or earlier" in converge_driver(host, {"branch": "580"}).failure.message
+    assert host.running == f"{R470} proprietary"
+
+
+def test_a_gpu_that_has_left_the_bus_is_not_skipped_but_one_that_the_vfio_unit_took_is():
+    host = in_service(A100, "580", added=GT710)
+    host.links["/sys/bus/pci/devices/0000:01:00.0/driver"] = "../../../bus/pci/drivers/vfio-pci"
+    host.put("/etc/bcd-vfio.sh", "")
+    assert "Skipped the driver" in notes(converge_driver(host, {"branch": "580"}))
+    assert not probe_gpus(host).errors
+
+    del host.files["/etc/bcd-vfio.sh"], host.files["/sys/bus/pci/devices/0000:01:00.0/device"]
+    assert converge_driver(host, {"branch": "580"}).failure

@@ -44,7 +44,14 @@ from ....nvidia import gpu_operator
 from ....nvidia.cdi.boot_order import VENDOR_SERVICE
 from ....nvidia.cdi.probe import FOLDER, broken_spec_files, describe_duplicates, missing_paths, vendor_specs
 from ....nvidia.claims import EVERY_GPU_HELD, LOST_RELEASES
-from ....nvidia.console_cards import can_drive, compute_gpus, describe_undriven, read_undriven_console
+from ....nvidia.console_cards import (
+    can_drive,
+    compute_gpus,
+    describe_skipped_console,
+    describe_undriven,
+    read_skipped_console,
+    read_undriven_console,
+)
 from ....nvidia.driver import Loaded, loaded_driver
 from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.next_boot.check import check_next_boot
@@ -228,6 +235,8 @@ def probe_gpus(host: Host) -> Gpus:
     driver = loaded_driver(host)
     if not (count or driver):
         return Gpus()
+    if skipped := read_skipped_console(host):
+        return Gpus(count, console=(describe_skipped_console(skipped),))
     errors = (*_unresponsive_gpus(host), *mismatch_warnings(host))
     observed = Gpus(count, driver.version if driver else "", errors, fault=read_driver_fault(host))
     if driver:

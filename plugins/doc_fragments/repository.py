@@ -25,6 +25,7 @@ options:
       - If a file on the host already defines the same repository, that file and its key are used instead.
         If that definition is turned off, no source is added, and an installation that needs it waits.
       - A source that was added is updated when the option changes, and removed with the option or the unit.
+        If you turn it off, it stays off until its address changes.
       - Its files are named C(bcd-nvidia-driver), C(bcd-nvidia-container-toolkit) or C(bcd-kubernetes). Installed
         packages stay when it is removed, and so does a key that rpm has imported.
       - Through the helper, the option must be part of a signed spec or be allowed by

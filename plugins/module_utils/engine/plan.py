@@ -140,6 +140,7 @@ class PlanBuilder:
         self._deferred: list[str] = []
         self._extra_results: dict[str, Any] = {}
         self._group = ""
+        self.source_advice = ""  # ends each error about a package that is not offered
 
     @contextmanager
     def group(self, name: str) -> Iterator[None]:

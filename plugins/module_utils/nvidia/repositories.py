@@ -5,10 +5,15 @@
 
 from __future__ import annotations
 
+from ..engine.host import Host
+from ..engine.plan import History
+from ..engine.unit_names import NVIDIA_DRIVER
 from ..system.distribution import Distribution
-from ..system.packages.repository import Repository
-from ..system.packages.source_files import debian_architecture
+from ..system.packages.model import Packages
+from ..system.packages.repository import Repository, check_repository
+from ..system.packages.source_files import ManagedSource, debian_architecture, find_turned_off
 
+DRIVER_SOURCE = ManagedSource(NVIDIA_DRIVER, "bcd-nvidia-driver", "NVIDIA driver")
 CUDA = "https://developer.download.nvidia.com/compute/cuda/repos"
 CUDA_ARCHITECTURES = {"x86_64": "x86_64", "aarch64": "sbsa"}
 DEB_KEY = ("3bf863cc.pub", "EB693B3035CD5710E231E123A4B469963BF863CC")
@@ -34,6 +39,13 @@ def driver_repository(distribution: Distribution) -> Repository:
     url = f"{CUDA}/{name}/{CUDA_ARCHITECTURES[distribution.arch]}/"
     key, fingerprint = CUDA_KEYS.get(name, ("", ""))
     return Repository(url, key and url + key, fingerprint)
+
+
+def find_driver_source_off(host: Host, packages: Packages, history: History) -> str:
+    """Return the file that turns off the driver's applied repository, or NVIDIA's if none is set. Otherwise ""."""
+    setting = check_repository(NVIDIA_DRIVER, history.applied.get(NVIDIA_DRIVER, {})) or Repository()
+    repository = setting.completed_by(driver_repository(packages.distribution))
+    return find_turned_off(host, DRIVER_SOURCE, repository, packages)
 
 
 def _suse_prefix(distribution: Distribution) -> str:

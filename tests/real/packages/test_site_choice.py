@@ -92,7 +92,11 @@ def define_source(host, *, is_on):
     else:
         path = repo_file(manager, "gpu-vendor")
         text = f"[gpu-vendor]\nname=On demand\nbaseurl={url}\ngpgcheck=0\nenabled={int(is_on)}\n"
-    manager.write(path, text)
+    write_source(host, path, text)
+
+
+def write_source(host, path, text):
+    host.real.write(path, text)
     host.put(path, text)
     host.files.pop(STAMP, None)
 
@@ -114,6 +118,28 @@ def test_a_source_that_is_off_stays_off(tmp_path, distribution):
     manager.upgrade_everything()
     assert driver_versions(manager.installed()) == {NEW}
     assert not any(map(host.text, MANAGED_FILES))
+
+
+@pytest.mark.matrix
+@on("ubuntu", "el9", "sles")
+def test_the_managed_source_stays_off_and_patch_names_it(tmp_path, distribution):
+    manager = StockManager(tmp_path / "manager", distribution)
+    host = GpuHost(manager)
+    converge(host, from_mirror(manager, version=NEW))
+    [path] = [path for path in MANAGED_FILES if host.text(path) and not path.endswith(".asc")]
+    enabled = host.text(path)
+    disabled = enabled.replace("\ndeb ", "\n# deb ").replace("enabled=1", "enabled=0")
+
+    write_source(host, path, disabled)
+    converge(host, from_mirror(manager, branch="580", hold=True))
+    assert host.text(path) == disabled
+    [left_out] = patch(host)["left_out"]
+    assert left_out["cause"] == "Site"
+    assert f"turned off in {path}. To update the driver, turn it on" in left_out["message"]
+    assert driver_versions(manager.installed()) == {NEW}
+
+    write_source(host, path, enabled)
+    assert patch(host)["versions"]["driver"] == NEWER
 
 
 @pytest.mark.parametrize(

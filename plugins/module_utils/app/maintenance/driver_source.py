@@ -27,6 +27,7 @@ from ...nvidia.module_builds import module_drivers
 from ...nvidia.package_choice import Choice, candidate_names, choose, kernel_images
 from ...nvidia.package_lineage import continuing_sets
 from ...nvidia.package_names import PackageSet, driver_globs
+from ...nvidia.repositories import find_driver_source_off
 from ...nvidia.signed_modules import dkms_key_steps
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
@@ -78,13 +79,15 @@ class State(NamedTuple):
     signed: bool
     may_refresh: bool
     needed: frozenset[str]  # the companions that must roll back with the driver
+    turned_off: str = ""  # the file that turns off the driver's source
 
 
-def _probe(host: Host, _driver: Any, _history: History) -> State:
+def _probe(host: Host, _driver: Any, history: History) -> State:
     packages = probe_packages(host, (*driver_globs(distribution(host)), "nvidia-fabric*", *LIBRARIES), NVIDIA_DRIVER)
     signed = bool(signature_requirement(host) and not uses_dkms(packages.installed) and dkms_key_steps(host))
     needed = probe_companions(host).needed
-    return State(packages, running_release(host), signed, not host.predicted, needed)
+    turned_off = find_driver_source_off(host, packages, history)
+    return State(packages, running_release(host), signed, not host.predicted, needed, turned_off)
 
 
 def _choose_rollback(request: Rollback, observed: State, history: History) -> Choice | None:
@@ -127,7 +130,7 @@ def _plan(request: Rollback, observed: State, history: History, downloads: bool 
         return builder.plan()
     choice = _choose_rollback(request, observed, history)
     if choice is None:
-        raise _not_offered_error(f"driver {request.version} ({request.flavour})")
+        raise _not_offered_error(f"driver {request.version} ({request.flavour})", observed.turned_off)
     companions = tuple(_companion_packages(observed, history, request.version))
     offered = offers(packages, history, companions, every=bool(choice.set.stream)) if companions else ()
     daemons = {companion.daemon for companion in COMPANIONS}
@@ -136,17 +139,20 @@ def _plan(request: Rollback, observed: State, history: History, downloads: bool 
     missing += not_offered_again(choice, request.version, request.is_open, packages, history)
     if missing:
         version = f"for driver {choice.version}" if daemons.intersection(missing) else choice.version
-        raise _not_offered_error(f"{', '.join(missing)} {version}")
+        raise _not_offered_error(f"{', '.join(missing)} {version}", observed.turned_off)
     builder.add_result("choice", choice)
     if downloads:
         builder.add_result("downloads", rollback_downloads(choice, request.version, request.is_open, packages, history))
     return builder.plan()
 
 
-def _not_offered_error(what: str) -> StepFailed:
+def _not_offered_error(what: str, turned_off: str) -> StepFailed:
+    fix = "Refresh the package index"
+    if turned_off:
+        fix = f"{SOURCE.describe_off(turned_off)}. Turn it on for this run"
     return StepFailed(
-        f"No package source offers {what}, so the host could not roll back to it. Refresh the package index, add a "
-        "mirror that has this version, or run without bcd_rollout_rollback."
+        f"No package source offers {what}, so the host could not roll back to it. {fix}, add a mirror that "
+        "has this version, or run without bcd_rollout_rollback."
     )
 
 

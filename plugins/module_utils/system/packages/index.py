@@ -153,7 +153,7 @@ def not_offered(builder: PlanBuilder, action: str, message: str, refreshed: str,
     if refreshed:
         builder.add(unknown_step(action, refreshed))
     else:
-        builder.add(fail(action, message, retryable=retryable))
+        builder.add(fail(action, f"{message} {builder.source_advice}".rstrip(), retryable=retryable))
 
 
 def failure_output(answer: Answer) -> str:

@@ -43,6 +43,10 @@ class ManagedSource(NamedTuple):
         """The follow-up that refreshes the source's index."""
         return f"refresh {self.id}"
 
+    def describe_off(self, path: str) -> str:
+        """Return a sentence, without its full stop, on the file that turns the source off."""
+        return f"The {self.title} repository is turned off in {path}"
+
     def path(self, manager: str) -> str:
         """Return the path of the source file."""
         layout = layout_of(manager)
@@ -94,10 +98,15 @@ def find_existing(
 
 
 def find_turned_off(host: Host, source: ManagedSource, repository: Repository, packages: Packages) -> str:
-    """Return the path of the site's file that defines the repository, if the site has turned off every definition."""
-    if find_existing(host, source, repository, packages):
+    """Return a file that defines the repository, if the site has turned off every definition. bcd's own comes last."""
+    if not repository.url or find_existing(host, source, repository, packages):
         return ""
-    for path, text in _other_sources(host, source, packages.manager):
+    files = dict(_other_sources(host, source, packages.manager))
+    own_path = source.path(packages.manager)
+    own_text = host.read(own_path) or ""
+    if not find_definition(own_path, own_text, repository):
+        files[own_path] = own_text
+    for path, text in files.items():
         enabled = with_all_enabled(path, _with_variables(text, packages.distribution))
         if definition := find_definition(path, enabled, repository):
             return definition.path

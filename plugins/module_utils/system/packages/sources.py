@@ -6,6 +6,7 @@
 A source is added only if the host's own sources, once refreshed, do not offer the unit's packages. From then on its
 files follow the setting. Its key is written only if it has the pinned fingerprint, and without any other key.
 A repository that the site has defined and turned off is never added, because the site's upgrades would then use it.
+bcd's own file stays off too, until the repository's address changes.
 """
 
 from __future__ import annotations
@@ -69,8 +70,8 @@ class SourceState(NamedTuple):
 
     `repository` is None if the files are not wanted. `key` is the text of its key, which raises on use if the download
     failed. `is_pinned_by_user` means that the fingerprint comes from the setting. `url` is the requested address,
-    whoever defines it. `turned_off` is the site's file that disables the repository, and `blocks_install` means that no
-    other source offers the packages to install.
+    whoever defines it. `turned_off` is the file that disables the repository, and `blocks_install` means that no other
+    source offers the packages to install.
     """
 
     source: ManagedSource
@@ -84,6 +85,11 @@ class SourceState(NamedTuple):
     renewal: Renewal = Renewal()
     turned_off: str = ""
     blocks_install: bool = False
+
+    @property
+    def is_own_file_off(self) -> bool:
+        """Whether the site has turned the repository off in bcd's file, which then stays as it is."""
+        return self.turned_off == self.source.path(self.packages.manager)
 
 
 # -- probing
@@ -102,7 +108,7 @@ def probe_source(host: Host, source: ManagedSource, request: Request | None, his
     existing = find_existing(host, source, repository, packages) if repository.url else None
     files = existing_files(host, source.path(packages.manager), source.key_path(packages.manager))
     observed = SourceState(source, files, packages, existing=existing, url=repository.url)
-    if turned_off := repository.url and find_turned_off(host, source, repository, packages):
+    if turned_off := find_turned_off(host, source, repository, packages):
         return observed._replace(
             files=removable_files(host, source, packages.manager, files),
             turned_off=turned_off,
@@ -236,21 +242,28 @@ def _plan_without_source(
 ) -> InstallOutcome:
     """Remove bcd's copy of a repository that the site has turned off. Wait if only that could offer the packages."""
     source = observed.source
-    cause = f"{source.unit}: The {source.title} repository is turned off in {observed.turned_off}"
+    cause = f"{source.unit}: {source.describe_off(observed.turned_off)}"
+    advise_turning_on(builder, source, observed.turned_off)
     if not observed.blocks_install:
         builder.note(f"{cause}, so the host gets no updates from it.")
-    if remove_files(builder, observed.files):
+    if not observed.is_own_file_off and remove_files(builder, observed.files):
         return InstallOutcome(planned=True)
     if not observed.blocks_install:
         return InstallOutcome()
     if is_stale(observed.packages, history):
         refresh(builder, observed.packages, history, effects=effects)
         return InstallOutcome(planned=True)
-    builder.wait_for_site(
-        f"{cause}, and no other source offers the packages.\nTurn it on for this run. Or delete that definition, and "
-        "bcd adds its own, which your upgrades then use too."
-    )
+    fix = "Turn it on for this run."
+    if not observed.is_own_file_off:
+        fix += " Or delete that definition, and bcd adds its own, which your upgrades then use too."
+    builder.wait_for_site(f"{cause}, and no other source offers the packages.\n{fix}")
     return InstallOutcome(stuck=True)
+
+
+def advise_turning_on(builder: PlanBuilder, source: ManagedSource, turned_off: str) -> None:
+    """If a file turns the source off, have the plan's errors about missing packages name it."""
+    if turned_off:
+        builder.source_advice = f"{source.describe_off(turned_off)}. If it has the packages, turn it on for one run."
 
 
 def _refresh_own_sources(

@@ -18,6 +18,7 @@ from ...nvidia.companions import FABRIC, NVLSM
 from ...nvidia.kernel_lock import has_kernel_lock, is_hold_off
 from ...nvidia.package_choice import fabric_manager_names
 from ...nvidia.package_names import archive_advice
+from ...nvidia.repositories import DRIVER_SOURCE
 from ...nvidia.ubuntu_fabric import DRIVER_GLOBS, fabric_follows_driver, locked_with_fabric
 from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
@@ -43,6 +44,7 @@ class Requirement(NamedTuple):
     restart: str  # the follow-up to schedule if the package changes under the running service
     effects: tuple[Effect, ...] = ()  # of the installation
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive
+    turned_off: str = ""  # the file that turns off the driver's source
 
 
 def plan_packages(
@@ -115,9 +117,8 @@ def _install_exact(
     offered = offers(observed, history, queried, every=False)  # the driver's stream is enabled already
     unavailable = [name for name in missing if name not in {offer.name for offer in offered}]
     if unavailable:
-        not_offered(
-            builder, f"Install {' and '.join(unavailable)}", _nvlink5_not_offered(observed, unavailable), refreshed
-        )
+        message = _nvlink5_not_offered(observed, unavailable, requirement)
+        not_offered(builder, f"Install {' and '.join(unavailable)}", message, refreshed)
         return InstallOutcome(stuck=True)
     build = newest_build(names, offered, requirement.driver, requirement.of_ubuntu)
     moves = moves_to(FABRIC, build, observed, history, offered)
@@ -127,7 +128,7 @@ def _install_exact(
         return _install_manager(builder, observed, history, requirement, first, moves)
     if names:
         action = f"Install Fabric Manager {requirement.driver}"
-        not_offered(builder, action, _manager_not_offered(observed, names, offered, requirement.driver), refreshed)
+        not_offered(builder, action, _manager_not_offered(observed, names, offered, requirement), refreshed)
         return InstallOutcome(stuck=True)
     if first and install_packages(builder, observed, history, InstallRequest(first)).stuck:
         return InstallOutcome(stuck=True)
@@ -189,21 +190,32 @@ def _advise_on_removal(removed: list[str]) -> str:
     )
 
 
-def _nvlink5_not_offered(observed: Packages, unavailable: list[str]) -> str:
+def _advise_source(requirement: Requirement, usual_fix: str) -> str:
+    if requirement.turned_off:
+        return f"{DRIVER_SOURCE.describe_off(requirement.turned_off)}. Turn it on for one run."
+    return usual_fix
+
+
+def _nvlink5_not_offered(observed: Packages, unavailable: list[str], requirement: Requirement) -> str:
+    fix = "Run nvidia-driver with repository set, which adds the source for it, or add a source to the host."
     return (
         f"{UNIT}: No repository on this host ({observed.distribution.words}) provides {' or '.join(unavailable)}, "
-        "which this board's NVLink switches need. Run nvidia-driver with repository set, which adds the source "
-        "for it, or add a source to the host."
+        f"which this board's NVLink switches need. {_advise_source(requirement, fix)}"
     )
 
 
-def _manager_not_offered(observed: Packages, names: tuple[str, ...], offered: tuple[Offer, ...], driver: str) -> str:
+def _manager_not_offered(
+    observed: Packages, names: tuple[str, ...], offered: tuple[Offer, ...], requirement: Requirement
+) -> str:
+    driver = requirement.driver
+    fix = "Set repository in nvidia-driver, or load a driver whose Fabric Manager is available."
+    if not requirement.of_ubuntu:  # Ubuntu's driver takes Ubuntu's Fabric Manager
+        fix = _advise_source(requirement, fix)
     package = "" if FABRIC.is_split(driver) else f" as {' or '.join(names)},"
     return (
         f"{UNIT}: No repository on this host ({observed.distribution.words}) provides Fabric Manager {driver}{package} "
         f"to match the loaded driver. {describe_offers(FABRIC, offered, driver, observed.manager)} Current version: "
-        f"{_installed_versions(observed)}. Set repository in nvidia-driver, or load a driver whose Fabric "
-        f"Manager is available. {archive_advice(observed.distribution)}"
+        f"{_installed_versions(observed)}. {fix} {archive_advice(observed.distribution)}"
     ).strip()
 
 

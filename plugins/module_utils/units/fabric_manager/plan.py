@@ -65,6 +65,7 @@ class State(NamedTuple):
     kernel: Kernel | None = None
     is_overruled: bool = False  # nvidia-driver has another `holdKernel`
     of_ubuntu: bool = False  # the driver comes from Ubuntu's archive; read with `packages`
+    turned_off: str = ""  # the file that turns off the driver's source; read with `packages`
     repair: RepairService | None = None
     ubuntu_packages: Packages | None = None  # if the driver is Ubuntu's, and Fabric Manager's packages are converged
     has_idle_switches: bool = False  # the board has NVSwitches, but the vfio unit has taken every GPU
@@ -118,6 +119,7 @@ def plan_image(_settings: Settings, observed: State, history: History) -> Plan:
         restart=RESTART,
         effects=_install_effects(observed.service),
         of_ubuntu=observed.of_ubuntu,
+        turned_off=observed.turned_off,
     )
     plan_repair_service(builder, observed.repair)
     work = plan_packages(builder, observed.packages, history, requirement, lambda _change: False)
@@ -196,6 +198,7 @@ def _plan_switched_board(builder: PlanBuilder, observed: State, history: History
             RESTART,
             _install_effects(observed.service),
             observed.of_ubuntu,
+            observed.turned_off,
         )
         work = plan_packages(
             builder, observed.packages, history, requirement, partial(_wait_for_users, builder, observed)

@@ -16,6 +16,7 @@ from ...nvidia import fabric, gpu_operator
 from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.pci import has_taken_all, managers
+from ...nvidia.repositories import find_driver_source_off
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
@@ -71,7 +72,9 @@ def _probe_board(host: Host, settings: Settings, history: History) -> State:
     observed = observed._replace(kernel=probe_kernel(host, settings, history, of_ubuntu))
     observed = observed._replace(repair=_probe_repair(host, packages, history))
     if not packages_are_converged(packages, driver.version, bool(board.managers), history):
-        observed = observed._replace(packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER), of_ubuntu=of_ubuntu)
+        inventory = packages_with_locks(host, PACKAGES, FABRIC_MANAGER)
+        turned_off = find_driver_source_off(host, inventory, history)
+        observed = observed._replace(packages=inventory, of_ubuntu=of_ubuntu, turned_off=turned_off)
     elif of_ubuntu:
         observed = observed._replace(ubuntu_packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER))
     if manager.runs and (RESTART in history.follow_ups or not FABRIC.matching(packages, driver.version)):
@@ -116,9 +119,11 @@ def _probe_image(host: Host, settings: Settings, history: History) -> State:
     if library is None or not running_release(host):  # a container's runtime may mount the builder's library
         return State()
     of_ubuntu = host.exists(UBUNTU_DRIVER.format(branch=library.partition(".")[0]))
+    packages = packages_with_locks(host, PACKAGES, FABRIC_MANAGER)
     return State(
         library=library,
-        packages=packages_with_locks(host, PACKAGES, FABRIC_MANAGER),
+        packages=packages,
+        turned_off=find_driver_source_off(host, packages, history),
         service=probe_service(host, SERVICE),
         kernel=probe_kernel(host, settings, history, of_ubuntu),
         of_ubuntu=of_ubuntu,

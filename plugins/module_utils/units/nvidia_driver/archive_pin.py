@@ -39,6 +39,8 @@ class Pin(NamedTuple):
 def probe_pin(host: Host, source: SourceState, version: str | None, may_differ: bool) -> Pin:
     """Read the pin for the driver of this version. `may_differ` means that its packages may just have changed."""
     file = host.file(PATH)
+    if source.is_own_file_off:  # the pin is needed as soon as the site turns it on
+        return Pin(file)
     is_taken_over = bool(source.existing and file)  # the site's definition offers the same packages
     is_wanted = source.repository is not None or is_taken_over
     if not (is_wanted and source.url and version and source.packages.manager == "apt"):

@@ -67,7 +67,7 @@ from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import AUTO, Settings
 from .site_pins import read_site_choice
-from .source import SOURCE, InstalledDriver, beyond_own_sources, is_unread, source_request
+from .source import SOURCE, InstalledDriver, is_unread, probe_for_last_resort, source_request
 from .state import State, is_installed, is_on_disk, target_of
 from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, UNINSTALLER, ModuleFile, Target, host_gpus, parse_modinfo
 from .upkeep import (
@@ -194,8 +194,12 @@ def _with_source(
 ) -> State:
     last_resort = observed.auto if observed.auto and observed.auto.is_last_resort else None
     if request and last_resort:
-        request = beyond_own_sources(host, request)
-    source = probe_source(host, SOURCE, request, history)
+        source = probe_for_last_resort(host, request, history)
+    else:
+        source = probe_source(host, SOURCE, request, history)
+    if last_resort and source.turned_off:
+        reason = f"{last_resort.reason} {SOURCE.describe_off(source.turned_off)}."
+        observed = observed._replace(auto=last_resort._replace(reason=reason))
     if last_resort and is_unread(source, history):  # the choice waits for that index
         observed = observed._replace(auto=last_resort._replace(branch=""))
     may_differ = may_change_packager or not is_loaded(observed.loaded, observed.on_disk)

@@ -20,20 +20,19 @@ from ...nvidia.package_choice import Choice, candidate_names, choose
 from ...nvidia.package_globs import package_globs
 from ...nvidia.package_lineage import continuing_sets, installed_packager
 from ...nvidia.package_names import NVIDIA, ubuntu_packager
-from ...nvidia.repositories import driver_repository
+from ...nvidia.repositories import DRIVER_SOURCE, driver_repository
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import is_fresh
 from ...system.packages.model import Package, Packages
 from ...system.packages.probe import probe_packages
 from ...system.packages.repository import Repository
-from ...system.packages.source_files import ManagedSource
-from ...system.packages.sources import Request, SourceState, indexed_offers
+from ...system.packages.sources import Request, SourceState, indexed_offers, probe_source
 from .companions import Companions, is_of_ubuntu
 from .successors import versions_before_change
 from .target import Target
 
-SOURCE = ManagedSource(NVIDIA_DRIVER, "bcd-nvidia-driver", "NVIDIA driver")
+SOURCE = DRIVER_SOURCE
 
 
 class InstalledDriver(NamedTuple):
@@ -76,12 +75,17 @@ def _lacks_distributions_driver(host: Host, packages: Packages, target: Target) 
     return not target.branch or offered_driver(host, packages, target, target.version, {}) is None
 
 
-def beyond_own_sources(host: Host, request: Request) -> Request:
-    """Return the request for a host whose own driver is the last resort. It stays so if no repository is known."""
+def probe_for_last_resort(host: Host, request: Request, history: History) -> SourceState:
+    """Probe the source for a host whose own driver is the last resort.
+
+    That driver will do only if the repository is not known or is turned off.
+    """
     repository = request.setting.completed_by(request.vendor(distribution(host)))
     if repository.url and repository.key and repository.fingerprint:
-        return request._replace(is_offered=lambda _packages: False)
-    return request
+        source = probe_source(host, SOURCE, request._replace(is_offered=lambda _packages: False), history)
+        if not source.turned_off:
+            return source
+    return probe_source(host, SOURCE, request, history)
 
 
 def is_unread(source: SourceState, history: History) -> bool:

@@ -157,6 +157,19 @@ def test_a_toolkit_that_no_repository_offers_is_a_failed_step() -> None:
     assert host.restarts == []
 
 
+def test_a_source_that_is_turned_off_is_not_added_and_stops_only_an_installation() -> None:
+    path = "/etc/apt/sources.list.d/nvidia-container-toolkit.list"
+    files = {path: "#deb https://nvidia.github.io/libnvidia-container/stable/deb/$(ARCH) /\n"}
+    bare, in_service = host_with(files, toolkit=False), host_with(files)
+    bare.shelf = in_service.shelf = Shelf({})
+
+    [wait] = converge_unit(UNIT, bare, {"repository": "vendor"}).pending
+    assert f"turned off in {path}" in wait.message
+    assert converge_unit(UNIT, in_service, {"repository": "vendor"}).state == "converged"
+    for host in (bare, in_service):
+        assert {name: text for name, text in configuration(host).items() if name.startswith("/etc/apt/")} == files
+
+
 class Dpkg:
     """apt that dies while it installs; `states` of the packages: U unpacked, F half configured, i installed."""
 

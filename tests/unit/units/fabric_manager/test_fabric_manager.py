@@ -63,6 +63,16 @@ def commands(host: FakeHost) -> list[str]:
     return [call for call in host.calls if not call.startswith(("write /var/lib/", "remove /var/lib/"))]
 
 
+def test_a_missing_package_names_the_source_that_is_turned_off() -> None:
+    host = nvswitch("rocky9", carried={"bash": ["5.1-1"]})
+    path = "/etc/yum.repos.d/gpu-vendor.repo"
+    url = "https://developer.download.nvidia.com/compute/cuda/repos/rhel9/x86_64"
+    host.put(path, f"[gpu-vendor]\nbaseurl={url}\nenabled=0\n")
+    failure = converge_fabric_manager(host).failure
+    assert failure is not None
+    assert failure.message.endswith(f"turned off in {path}. Turn it on for one run.")
+
+
 # -- hosts that need none
 
 

@@ -285,3 +285,36 @@ def test_a_source_is_added_beside_another_address_that_is_turned_off():
     host.put("/etc/apt/sources.list", f"# deb {URL}-testing /\n")
     assert promises.converge_unit(UNIT, host, SETTINGS).state == "converged"
     assert host.text(SOURCE)
+
+
+def test_the_managed_source_stays_off_until_its_address_changes():
+    host = converged()
+    host.put(SOURCE, host.text(SOURCE).replace("\ndeb ", "\n# deb "))
+    before = apt_files(host)
+    promises.second_pass_is_quiet(UNIT, host, SETTINGS)
+    [wait] = promises.converge_unit(UNIT, host, {**SETTINGS, "branch": "590"}).pending
+    assert f"turned off in {SOURCE}" in wait.message
+    assert apt_files(host) == before
+
+    promises.converge_unit(UNIT, host, {**SETTINGS, "repository": {**MIRROR, "url": f"{URL}2"}})
+    assert host.text(SOURCE).endswith(f"\ndeb [signed-by={KEY_FILE}] {URL}2 /\n")
+
+
+def test_the_last_resort_is_installed_if_the_source_is_turned_off():
+    host = DriverMachine("debian", nvidia_debian("550.163.01"))
+    for path, text in TURNED_OFF.items():
+        host.put(path, text)
+    outcome = promises.check_is_truthful(UNIT, lambda: host, {**SETTINGS, "branch": "auto"})
+    assert outcome.state == "converged"
+    assert host.running.startswith("550.163.01")
+    [warning] = [text for text in outcome.warnings if "last resort" in text]
+    assert "turned off in /etc/apt/sources.list.d/cuda.list" in warning
+    assert host.text(SOURCE) is None
+
+
+def test_a_missing_component_names_the_source_that_is_turned_off():
+    host = converged()
+    host.put(SOURCE, host.text(SOURCE).replace("\ndeb ", "\n# deb "))
+    host.repo = {}
+    outcome = promises.converge_unit(UNIT, host, {**SETTINGS, "components": ["display"]})
+    assert f"turned off in {SOURCE}. If it has the packages, turn it on" in outcome.failure.message

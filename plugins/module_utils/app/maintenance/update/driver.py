@@ -23,6 +23,9 @@ from ....formats.command_output import on_one_line
 from ....nvidia.driver import library_version
 from ....nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ....nvidia.next_boot.check import check_next_boot
+from ....nvidia.package_lineage import installed_packager
+from ....nvidia.package_names import NVIDIA
+from ....nvidia.repositories import DRIVER_SOURCE, find_driver_source_off
 from ....nvidia.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver, describe_lagging_kmod
 from ....system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ....system.packages.index import refresh
@@ -30,6 +33,7 @@ from ....system.packages.locks import foreign_locks
 from ....system.packages.mirror import download_packages, fetch_error
 from ....system.packages.model import Packages, Transaction, combined, is_driver_version, version_key
 from ....system.packages.overrides import RefreshedHost
+from ....system.packages.sources import advise_turning_on
 from ....system.packages.upgrade import upgrade_for
 from ....units.nvidia_driver.choice import Installation, newest_choice
 from ....units.nvidia_driver.companions import probe_companions
@@ -79,6 +83,25 @@ def _precompiled(packages: Packages, history: History) -> NotUpdatable:
 
 def _foreign(driver: Foreign) -> NotUpdatable:
     return NotUpdatable(SITE, driver.origin, fix=driver.replacing)
+
+
+def _not_offered(settings: Settings, target: Target, packages: Packages, turned_off: str) -> NotUpdatable:
+    """NVIDIA's repository never has the distribution's builds, but a site's mirror may."""
+    versions = {name: package.version for name, package in packages.installed.items()}
+    may_be_nvidias = installed_packager(packages.distribution, versions) in ("", NVIDIA)
+    is_mirror = settings.repository is not None and settings.repository.url
+    if turned_off and (may_be_nvidias or is_mirror):
+        return NotUpdatable(
+            SITE,
+            f"{DRIVER_SOURCE.describe_off(turned_off)}.",
+            fix="To update the driver, turn it on for one run. A patch then takes its other updates too.",
+        )
+    return NotUpdatable(
+        UNIT_LOCK,
+        f"The repositories no longer offer the host's driver of branch {target.branch} with a module or the "
+        "headers for its kernel.",
+        fix="To move on, set branch to another number, with allowNewKernel: true, and roll out the change.",
+    )
 
 
 def _omitted(omission: str, obstacle: StepFailed) -> DriverUpdate:
@@ -160,6 +183,9 @@ def _probe(scope: Scope, host: Host, settings: Settings, history: History) -> St
         return observed
     observed = observed._replace(companions=probe_companions(host), usage=None)
     observed = with_installation(host, observed, installed=False, history=history)
+    if observed.installation:  # the unit reads this only if `repository` is set
+        turned_off = find_driver_source_off(host, observed.installation.packages, history)
+        observed = observed._replace(source=observed.source._replace(turned_off=turned_off))
     if observed.kernels is None:
         return observed
     return observed._replace(kernels=_kernels_in_scope(host, observed.kernels, scope))
@@ -236,6 +262,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     builder.wait("RebootRequired", "The reboot loads the driver.")  # which keeps the unit's follow-ups until then
     builder.add_result("prebuilt_for", "")
+    advise_turning_on(builder, DRIVER_SOURCE, observed.source.turned_off)
     if observed.installation is None:
         return builder.plan()
     locks_kernel = observed.kernel_lock and plan_kernel_lock(builder, settings, observed.kernel_lock, history)
@@ -256,12 +283,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))
     elif not (settings.version or must_restore_locks):
-        raise NotUpdatable(
-            UNIT_LOCK,
-            f"The repositories no longer offer the host's driver of branch {target.branch} with a module or the "
-            "headers for its kernel.",
-            fix="To move on, set branch to another number, with allowNewKernel: true, and roll out the change.",
-        )
+        raise _not_offered(settings, target, installation.packages, observed.source.turned_off)
     if observed.kernels and not builder.plan().steps:
         plan_headers(builder, observed.kernels, history)
     return builder.plan()

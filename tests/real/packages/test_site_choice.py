@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""What a site has set up before bcd's first run: pins, streams, sources that are off, and an LXC guest."""
+"""What a site has set up: pins, streams, sources that are off, and an LXC guest."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from tests.real.packages.test_auto_branch import EARLIER, LATER, OWN, Site
 from tests.real.packages.test_patch_updates import patch
 from tests.real.packages.test_sources import from_mirror
 from tests.unit.fakes import promises
+from tests.unit.lived_in.administrator import printed
 from tests.unit.units.nvidia_driver.test_guests import README, into_lxc
 
 libraries_follow_updates = test_auto_branch.libraries_follow_updates
@@ -81,6 +82,89 @@ def test_a_bare_host_gets_the_driver_that_its_site_chose(tmp_path, monkeypatch, 
 
     assert site.host.running == driver
     assert choice_of(site.manager) == chosen
+
+
+def forbid(names):
+    return lambda site: site.manager.write(PREFERENCES, f"Package: {names}\nPin: version *\nPin-Priority: -1\n")
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("names", "version"),
+    [
+        ("nvidia-driver-595* nvidia-dkms-595*", NEWER),
+        ("libnvidia-compute-595*", NEWER),
+        ("nvidia-driver-* xserver-xorg-video-nvidia-*", LATER),  # which a server does not need
+    ],
+)
+def test_a_negative_pin_on_a_dependency_rules_out_the_driver(tmp_path, monkeypatch, names, version):
+    site = Site(tmp_path / "manager", "ubuntu", monkeypatch)
+    site.offer(NEWER, LATER)
+    forbid(names)(site)
+    converge(site.host, AUTO)
+    assert site.host.running == f"{version} open"
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("source", "choose", "origin"),
+    [
+        ("nvidia", run(f"apt-get -y install nvidia-driver-pinning-{OWN}"), f"nvidia-driver-pinning-{OWN}"),
+        ("ubuntu", prefer(OWN), "apt's preferences"),
+        ("el10", lock(f"nvidia-driver-cuda-3:{OWN}-1.el9"), "versionlock"),
+        ("el10", lock("--raw *nvidia*580.95*"), "versionlock"),
+        ("nvidia", run("apt-get -y install nvidia-driver-pinning-580"), ""),
+        ("ubuntu", prefer("580"), ""),
+        ("el10", lock("--raw *nvidia*580*"), ""),
+    ],
+    ids=["package", "preference", "lock", "glob", "branch-package", "branch-preference", "branch-glob"],
+)
+def test_a_patch_obeys_the_sites_pin(tmp_path, monkeypatch, source, choose, origin):
+    site = Site(tmp_path / "manager", source, monkeypatch)
+    site.offer(OWN)
+    refresh(site)
+    choose(site)
+    chosen = choice_of(site.manager)
+    converge(site.host, AUTO)
+    site.offer(OWN, NEWER, LATER)
+
+    updates = patch(site.host)
+
+    site.assert_runs(OWN if origin else NEWER)
+    assert choice_of(site.manager) == chosen
+    of_site = [group["message"] for group in updates["left_out"] if group["cause"] == "Site"]
+    assert not origin or any(origin in message for message in of_site)
+    assert {group["cause"] for group in updates["left_out"]} <= {"Site", "UnitLock"}
+
+
+@pytest.mark.matrix
+def test_a_disabled_module_stops_auto_and_a_named_branch_enables_it_with_a_warning(tmp_path, monkeypatch):
+    site = Site(tmp_path / "manager", "el9", monkeypatch)
+    site.offer(OWN)
+    refresh(site)
+    administer(site.host, "dnf -y module disable nvidia-driver")
+    assert "dnf module reset nvidia-driver" in promises.converge_unit(DRIVER, site.host, AUTO).failure.message
+    assert "state=disabled" in choice_of(site.manager)
+
+    assert "module nvidia-driver was disabled" in printed(site.converge({"branch": "580", "hold": True}))
+
+    administer(site.host, "dnf -y module disable nvidia-driver")
+    site.offer(OWN, NEWER)
+    assert "the disabled dnf module" in str(patch(site.host)["left_out"])
+    assert "state=disabled" in choice_of(site.manager)
+
+
+@pytest.mark.matrix
+def test_a_module_stays_disabled_if_dnf_shows_the_driver_all_the_same(tmp_path, monkeypatch):
+    site = Site(tmp_path / "manager", "el9", monkeypatch)
+    site.offer(OWN)
+    for path in site.manager.path("/etc").glob("yum.repos.d/site*.repo"):
+        path.write_text(path.read_text() + "module_hotfixes=1\n")
+    refresh(site)
+    administer(site.host, "dnf -y module disable nvidia-driver")
+    converge(site.host, AUTO)
+    assert site.host.running == f"{OWN} open"
+    assert "state=disabled" in choice_of(site.manager)
 
 
 def define_source(host, *, is_on):

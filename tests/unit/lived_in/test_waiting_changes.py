@@ -283,6 +283,26 @@ def test_hold_false_keeps_the_pin_of_the_site(host, admin, site, monkeypatch, ca
     assert PIN + version in host.apt.installed
 
 
+def prefer(host, version):
+    host.put("/etc/apt/preferences.d/a-site", f"Package: *nvidia*\nPin: version {version}*\nPin-Priority: 1001\n")
+
+
+@on("slurm")
+def test_the_sites_preference_stops_a_rollout_before_the_drain_but_no_rollback(host, admin, site):
+    earlier = host.machine.loaded
+    admin.finish(present_driver(host), admin.converge(present_driver(host)))
+    prefer(host, earlier)
+    host.calls.clear()
+    run = site.run("rollout", section=next_driver(host))
+    assert "limits its driver by apt's preferences" in run.summary
+    assert not [call for call in host.calls if "state=drain" in call.lower()]
+    assert host.machine.loaded == earlier
+
+    prefer(host, host.next_branch)
+    roll_back(host, site, next_driver(host))
+    assert host.machine.loaded == earlier
+
+
 @on("docker")
 @pytest.mark.parametrize("job", [driver_change, patch])
 def test_mps_returns_while_time_slicing_waits(host, admin, site, job):

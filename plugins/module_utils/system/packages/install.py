@@ -21,7 +21,7 @@ from ...formats.command_output import shorten_lists
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
 from .kernel_marks import mark_follow_ups, mark_steps, names_to_mark, pending_marks
-from .locks import foreign_locks, lock_of, managed_locks, record_locks, unlock_command
+from .locks import existing_locks, foreign_locks, lock_of, managed_locks, record_locks, unlock_command
 from .model import (
     InstallOutcome,
     Lock,
@@ -442,9 +442,9 @@ def _hold(
         if install_packages(builder, prediction.state, history, InstallRequest(locker)).stuck:
             return
         prediction.change(Package(name, "0") for name, _version in locker)
-    record_locks(
-        builder, prediction.state, history, tuple(lock_of(prediction.state.manager, package) for package in packages)
-    )
+    locks = (lock_of(prediction.state.manager, package) for package in packages)
+    earlier = existing_locks(prediction.state)  # a site may lock a version before it is installed
+    record_locks(builder, prediction.state, history, tuple(lock for lock in locks if lock not in earlier))
     builder.add(
         run(
             with_downloads(prediction.state, prediction.backend.hold(packages)),

@@ -37,14 +37,15 @@ def enable_stream(
     if others or target.disabled:
         current = f"the enabled stream {module}:{others[0]}" if others else f"the disabled module {module}"
         cleared = tuple(entry._replace(enabled=False, disabled=False) for entry in streams)
-        builder.add(
-            run(
-                ("dnf", "-y", "module", "reset", module),
-                f"Reset {current} before enabling {module}:{stream}",
-                effects=_stream_effects(module, cleared),
-                disruption=disruption,
-            )
+        reset = run(
+            ("dnf", "-y", "module", "reset", module),
+            f"Reset {current} before enabling {module}:{stream}",
+            effects=_stream_effects(module, cleared),
+            disruption=disruption,
         )
+        if target.disabled:
+            reset = reset._replace(warning=f"The dnf module {module} was disabled. bcd enables its stream {stream}.")
+        builder.add(reset)
     after = tuple(entry._replace(enabled=entry.name == stream, disabled=False) for entry in streams)
     builder.add(
         run(

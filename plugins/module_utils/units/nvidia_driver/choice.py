@@ -352,7 +352,7 @@ def _offered_sets(
         sets = tuple(package_set for package_set in sets if package_set.packager in wanted)
     names = candidate_names(sets, kernel_images(packages))
     offered = offers(packages, history, names, every=any(package_set.stream for package_set in sets)) if sets else ()
-    offered = target.site.allowed(offered)
+    offered = target.site.allowed(offered, packages.manager, history.ask)
     own = tuple(package_set for package_set in sets if package_set.packager in ((packager,) if packager else wanted))
     if not choose(_without_modules(own), offered, packages, target.branch, target.version):
         return sets, offered

@@ -49,7 +49,7 @@ from .choice import Installation, choose_packages, is_choice_installed, leaves_p
 from .companions import moving_companions, service_follow_ups, with_companions, with_removed_companions
 from .components import find_components
 from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
-from .site_pins import DNF_MODULE, branch_of_stream, enabled_stream
+from .site_pins import DNF_MODULE, branch_of_stream, enabled_stream, is_module_disabled
 from .successors import describe_losses, removal_advice, versions_before_change, with_successors
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
@@ -179,9 +179,11 @@ def _continue_installation(
 
 
 def _in_sites_stream(choice: Choice, packages: Packages, history: History) -> Choice:
-    """Leave a stream such as open-dkms enabled if it has the driver. Only locks then keep the branch."""
-    stream = enabled_stream(history) if choice.set.stream else ""
-    if not stream or branch_of_stream(stream):
+    """Leave a stream such as open-dkms, or a disabled module, if dnf shows the driver. Locks then keep the branch."""
+    if not choice.set.stream:
+        return choice
+    stream = enabled_stream(history)
+    if branch_of_stream(stream) or not (stream or is_module_disabled(history)):
         return choice
     shown = offers(packages, history, tuple(name for name, _version in choice.wanted), every=False)
     if all(Offer(*want) in shown for want in choice.wanted):

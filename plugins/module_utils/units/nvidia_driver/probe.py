@@ -31,7 +31,7 @@ from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs, with_images
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release
 from ...system.kernel.secure_boot import signature_requirement
-from ...system.maintenance.rollout_record import ROLLING_BACK, read_record
+from ...system.maintenance.rollout_record import MID_CHANGE, ROLLING_BACK, read_record
 from ...system.packages.dnf import VERSIONLOCK_LIST
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names
 from ...system.packages.model import (
@@ -66,10 +66,19 @@ from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
 from .settings import AUTO, Settings
-from .site_pins import read_site_choice
+from .site_pins import read_change_limits, read_site_choice
 from .source import SOURCE, InstalledDriver, is_unread, probe_for_last_resort, source_request
 from .state import State, is_installed, is_on_disk, target_of
-from .target import INSTALL_FOLLOW_UP, MODULE_NAMES, UNINSTALLER, ModuleFile, Target, host_gpus, parse_modinfo
+from .target import (
+    INSTALL_FOLLOW_UP,
+    MODULE_NAMES,
+    UNINSTALLER,
+    ModuleFile,
+    Target,
+    branch_of,
+    host_gpus,
+    parse_modinfo,
+)
 from .upkeep import (
     BLACKLIST,
     IN_TREE_DRIVERS,
@@ -255,14 +264,35 @@ def _probe_driver(host: Host, settings: Settings | None, history: History) -> St
 
 
 def _with_site_choice(host: Host, settings: Settings | None, observed: State, history: History) -> State:
-    """Add the site's limits if the host has no driver, or its first one is not complete yet."""
-    if isinstance(host, PredictedHost):
-        host = host.without_steps()
-    has_begun = INSTALL_FOLLOW_UP in history.follow_ups
-    is_first = not (observed.loaded or library_version(host)) or (has_begun and FIRST_INSTALL in history.follow_ups)
-    if settings is None or not (is_first and distribution(host).is_known):
+    """Add the site's limits for a first driver, until that is complete, and for a change of branch or version."""
+    if settings is None:
         return observed
-    return observed._replace(site=read_site_choice(host, settings, history, has_begun=has_begun))
+    actual = host.without_steps() if isinstance(host, PredictedHost) else host
+    has_begun = INSTALL_FOLLOW_UP in history.follow_ups
+    loaded = observed.loaded.version if observed.loaded else None
+    present = [version for version in (loaded, observed.library or library_version(actual)) if version]
+    is_first = not present or (has_begun and FIRST_INSTALL in history.follow_ups)
+    is_limited = is_first or _names_another(settings, present)
+    if not (is_limited and distribution(actual).is_known) or _is_rollback(actual, settings):
+        return observed
+    if is_first:
+        return observed._replace(site=read_site_choice(actual, settings, history, has_begun=has_begun))
+    return observed._replace(site=read_change_limits(actual, settings, history))
+
+
+def _names_another(settings: Settings, versions: Collection[str]) -> bool:
+    """Return whether the settings name a version or a branch that none of these drivers has."""
+    if settings.version:
+        return settings.version not in versions
+    return settings.branch not in (AUTO, *map(branch_of, versions))
+
+
+def _is_rollback(host: Host, settings: Settings) -> bool:
+    """Return whether a rollout is being undone. In a preview, or after a failed attempt, only the version shows it."""
+    record = read_record(host)
+    if record is None or record.phase not in MID_CHANGE:
+        return False
+    return record.phase == ROLLING_BACK or settings.version == (record.rollback_driver or {}).get("version")
 
 
 def _with_auto_branch(host: Host, settings: Settings | None, observed: State, history: History) -> State:

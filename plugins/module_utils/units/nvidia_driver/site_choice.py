@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The limits that a site has put on a host's first driver: pins, version locks and an enabled module stream.
+"""The limits that a site has put on a host's driver: pins, version locks and the state of dnf's module.
 
 bcd installs exact versions, which neither apt's preferences nor a pinning package would stop. So it applies them to
 the offers itself.
@@ -9,10 +9,15 @@ the offers itself.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ...system.packages.model import Offer, is_driver_version, upstream
+from ...system.packages.apt import depends_query, parse_depends
+from ...system.packages.model import Offer, Wanted, is_driver_version, upstream
+from ...system.packages.transitional import Asker
+
+SOLE_DEPENDENCY = re.compile(r"(?:^|,) *([^\s,|:(]+)[^,|]*(?=,|$)")
 
 
 class Limit(NamedTuple):
@@ -50,9 +55,14 @@ class SiteChoice(NamedTuple):
             origins.append("a negative pin or an exclusion")
         return " and ".join(origins)
 
-    def allowed(self, offers: Iterable[Offer]) -> tuple[Offer, ...]:
-        """Return the offers without the drivers that the site rules out."""
-        return tuple(offer for offer in offers if offer not in self.forbidden and self._allows(offer.version))
+    def allowed(self, offers: Iterable[Offer], manager: str, ask: Asker) -> tuple[Offer, ...]:
+        """Return the offers without the drivers that the site rules out, also through one of their dependencies."""
+        within = [offer for offer in offers if offer not in self.forbidden and self._allows(offer.version)]
+        forbidden = set(self.forbidden)
+        needs = _read_dependencies(within, ask) if within and forbidden and manager == "apt" else {}
+        while dependents := {build for build in needs if needs[build] & forbidden} - forbidden:
+            forbidden |= dependents
+        return tuple(offer for offer in within if offer not in forbidden)
 
     def _allows(self, version: str) -> bool:
         return not is_driver_version(version) or all(limit.allows(upstream(version)) for limit in self.limits)
@@ -63,3 +73,9 @@ class SiteChoice(NamedTuple):
         if self.forbidden:
             fixes.append("remove the negative pin or the exclusion")
         return f"This host limits its driver by {self.origins}. To lift that, {' and '.join(fixes)}."
+
+
+def _read_dependencies(debs: Iterable[Offer], ask: Asker) -> dict[Offer, set[Offer]]:
+    """Return each deb's dependencies that have no alternative, at its own version, as a driver's packages have."""
+    depends = parse_depends(ask(depends_query(tuple(Wanted(*deb) for deb in debs))).out)
+    return {deb: {Offer(name, deb.version) for name in SOLE_DEPENDENCY.findall(depends[deb])} for deb in depends}

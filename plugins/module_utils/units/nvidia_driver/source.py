@@ -153,7 +153,7 @@ def offered_driver(
         return None
     streams = any(package_set.stream for package_set in sets)
     offered = indexed_offers(host, packages.manager, candidate_names(sets), every=streams)
-    return choose(sets, target.site.allowed(offered), packages, target.branch, version)
+    return choose(sets, target.site.allowed(offered, packages.manager, host.ask), packages, target.branch, version)
 
 
 def _managed_board(host: Host, history: History) -> Board:

@@ -72,7 +72,7 @@ class State(NamedTuple):
     packaged_flavour: str = ""  # of the installed packages; read only if the running kernel has no module
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows
     other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
-    site: SiteChoice = SiteChoice()  # read only for a first driver
+    site: SiteChoice = SiteChoice()  # read only for a first driver, a change of version and an update
     skipped_console: tuple[PciGpu, ...] = ()  # the host's only cards, if they stay without a driver
     is_lxc_guest: bool = False  # then only the driver, `installation` and `auto` are read
 

@@ -53,7 +53,7 @@ class Target(NamedTuple):
     is_default_flavour: bool = False  # `open` is omitted
     is_update: bool = False  # the newest release is wanted, although another is installed
     packagers: tuple[str, ...] = ()  # those that the setting `packager` allows; empty if it is omitted
-    site: SiteChoice = SiteChoice()  # only for a first driver
+    site: SiteChoice = SiteChoice()  # only for a first driver, a change of version and an update
 
     @property
     def request(self) -> str:

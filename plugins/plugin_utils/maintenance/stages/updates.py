@@ -77,7 +77,8 @@ def _read_other_updates(context: Context, excluded: list[LeftOut]) -> list[LeftO
     """Return what the host lacks after an update of only its driver, which has left out the `excluded` packages."""
     patterns = [*context.work.reboot.request.scope.exclude, *(name for group in excluded for name in group["packages"])]
     scope = Scope(follows_driver=False, exclude=patterns)
+    pins = [group for group in excluded if not group["packages"]]  # which a reading without the driver does not name
     try:
-        return left_by_driver_update(context.host.read_updates(scope, refreshes=False))
+        return [*pins, *left_by_driver_update(context.host.read_updates(scope, refreshes=False))]
     except Stop:
         return [LeftOut(cause=NOT_REQUESTED, packages=[], message=ONLY_DRIVER)]

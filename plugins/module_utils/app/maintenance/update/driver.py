@@ -44,6 +44,8 @@ from ....units.nvidia_driver.packages import InstallImpact, plan_install
 from ....units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
 from ....units.nvidia_driver.probe import with_installation
 from ....units.nvidia_driver.settings import Settings
+from ....units.nvidia_driver.site_choice import SiteChoice
+from ....units.nvidia_driver.site_pins import read_update_limits
 from ....units.nvidia_driver.state import State, target_of
 from ....units.nvidia_driver.switch import plan_companions
 from ....units.nvidia_driver.target import Target
@@ -186,6 +188,8 @@ def _probe(scope: Scope, host: Host, settings: Settings, history: History) -> St
     if observed.installation:  # the unit reads this only if `repository` is set
         turned_off = find_driver_source_off(host, observed.installation.packages, history)
         observed = observed._replace(source=observed.source._replace(turned_off=turned_off))
+    if observed.installation and not settings.version:
+        observed = observed._replace(site=read_update_limits(host, observed.installation.packages, history))
     if observed.kernels is None:
         return observed
     return observed._replace(kernels=_kernels_in_scope(host, observed.kernels, scope))
@@ -228,25 +232,34 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     if failures := [step.text for step in plan.steps if step.kind == "fail"]:
         is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
         return _omitted(SITE if is_locked else CONFLICT, StepFailed(failures[0]))
-    newer = _newer_than_version(settings, observed, history)
+    newer = _newer_than_allowed(settings, observed, history)
+    kept = _kept_by_version(settings.version, newer) if settings.version else _kept_by_site(observed.site, newer)
     return DriverUpdate(
         is_possible=True,
         transaction=reduce(combined, (step.transaction for step in plan.steps if step.transaction), Transaction()),
         downloads=[step.download for step in plan.steps if step.download],
         prebuilt_for=plan.extra_results["prebuilt_for"],
-        left_out=[_kept_by_version(settings.version, newer)] if newer else (),
+        left_out=[kept] if newer else (),
         pinned=settings.version if newer else "",
     )
 
 
-def _newer_than_version(settings: Settings, observed: State, history: History) -> str:
-    """Return the driver that an update would install if the settings had no `version`, or "" for the same."""
-    if not (settings.version and observed.installation):
+def _newer_than_allowed(settings: Settings, observed: State, history: History) -> str:
+    """Return the driver that an update would install without `version` and the site's limits, or "" for the same."""
+    if not ((settings.version or observed.site.origins) and observed.installation):
         return ""
     target, _notes = target_of(settings, observed)
-    target = target._replace(version="", is_update=True, allow_new_kernel=True)
-    choice = newest_choice(target, observed.installation, history)
-    return choice.version if choice and version_key(choice.version) > version_key(settings.version) else ""
+    target = target._replace(is_update=True, allow_new_kernel=True)
+    allowed = settings.version
+    if not allowed:
+        limited = newest_choice(target, observed.installation, history)
+        allowed = limited.version if limited else observed.library or "0"
+    choice = newest_choice(target._replace(version="", site=SiteChoice()), observed.installation, history)
+    return choice.version if choice and version_key(choice.version) > version_key(allowed) else ""
+
+
+def _kept_by_site(site: SiteChoice, newer: str) -> LeftOut:
+    return LeftOut(cause=SITE, packages=[], message=f"Driver {newer} is kept back. {site.describe_obstacle()}")
 
 
 def _kept_by_version(version: str, newer: str) -> LeftOut:
@@ -282,11 +295,15 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     if choice:
         plan_companions(builder, target, observed, history)
         plan_install(builder, target, installation, history, lambda _version, _is_new_kernel: InstallImpact(()))
-    elif not (settings.version or must_restore_locks):
+    elif not (settings.version or must_restore_locks or _is_ruled_out_by_site(target, installation, history)):
         raise _not_offered(settings, target, installation.packages, observed.source.turned_off)
     if observed.kernels and not builder.plan().steps:
         plan_headers(builder, observed.kernels, history)
     return builder.plan()
+
+
+def _is_ruled_out_by_site(target: Target, installation: Installation, history: History) -> bool:
+    return bool(target.site.origins and newest_choice(target._replace(site=SiteChoice()), installation, history))
 
 
 def _require_updatable(target: Target, installation: Installation, other_packager: str, history: History) -> None:

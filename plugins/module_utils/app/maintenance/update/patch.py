@@ -151,8 +151,7 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
         names = excluded_names(observed, offered_driver.transaction, scope.exclude)
         driver = _unless_excluded(offered_driver, names)
         updates = reading.predict_updates(host, observed, driver.transaction)
-        if names:
-            updates["left_out"] = [_excluded(names)]
+        updates["left_out"] = [_excluded(names)] if names else [it for it in driver.left_out if it["cause"] == SITE]
         updates["warnings"] += warn_of_unmatched(resolver, offered_driver.transaction, scope.exclude)
         return _Forecast(OldKernels(), driver, upgrade, driver.transaction, updates)
 

@@ -126,7 +126,7 @@ def test_a_patch_obeys_the_sites_pin(tmp_path, monkeypatch, source, choose, orig
     choose(site)
     chosen = choice_of(site.manager)
     converge(site.host, AUTO)
-    site.offer(OWN, NEWER, LATER)
+    site.offer(OWN, NEWER)
 
     updates = patch(site.host)
 

@@ -88,7 +88,7 @@ def unfinished_patch(cause: Blocker | None) -> Blocker:
 
 def find_blocker(situation: Situation) -> Blocker | None:
     """Return the blocker of the first rule that applies, or None."""
-    blocker = _first_blocker(situation)
+    blocker = _first_blocker(situation, RULES)
     if blocker and blocker.code == DEVICES_HELD and situation.moment in Moment.BEFORE_EVICTION:
         return _with_hold_advice(blocker, situation)
     if blocker and blocker.effect is Effect.ABORT and situation.moment is not Moment.PREVIEW:  # other hosts have begun
@@ -96,7 +96,7 @@ def find_blocker(situation: Situation) -> Blocker | None:
     return blocker
 
 
-def _first_blocker(situation: Situation, rules: Sequence[Rule] = RULES) -> Blocker | None:
+def _first_blocker(situation: Situation, rules: Sequence[Rule]) -> Blocker | None:
     for rule in rules:
         if not rule.applies(situation.work, situation.moment):
             continue
@@ -112,7 +112,7 @@ def _with_hold_advice(blocker: Blocker, situation: Situation) -> Blocker:
         return blocker
     kept = [Client(HOLD, name, pauses=True) for name in names]
     following = _first_blocker(
-        replace(situation, pause=situation.pause.with_clients([*situation.pause.clients, *kept]))
+        replace(situation, pause=situation.pause.with_clients([*situation.pause.clients, *kept])), RULES
     )
     if following == blocker:
         return blocker

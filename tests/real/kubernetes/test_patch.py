@@ -101,7 +101,8 @@ def test_a_plain_reboot_fails_beside_a_job_and_finishes_after_it(member):
         "command": ["/bin/sh", "-c", "until [ -e /srv/done ]; do sleep 1; done"],
         "volumeMounts": [{"name": "srv", "mountPath": "/srv"}],
     }
-    spec = member.pod_spec(main, restartPolicy="Never", volumes=[{"name": "srv", "hostPath": {"path": "/srv"}}])
+    folder = {"path": "/opt/job", "type": "DirectoryOrCreate"}  # /srv is a mount that fstab lacks
+    spec = member.pod_spec(main, restartPolicy="Never", volumes=[{"name": "srv", "hostPath": folder}])
     member.deploy("Job", "train", spec, backoffLimit=0)
     job, store = (member.wait_for_pod(app)["metadata"] for app in ("train", "store"))
     publish_update(member)  # for its shutdown command
@@ -113,12 +114,12 @@ def test_a_plain_reboot_fails_beside_a_job_and_finishes_after_it(member):
 
     assert rc == 2, output
     assert "Skipped (1)" in output
-    assert f"still has jobs after 1 seconds ({member.name}/{job['name']})" in output
+    assert f"still has jobs after 1 seconds ({member.name}/{job['name']})" in output, output
     assert boot_id() == before
     assert not member.node()["spec"].get("unschedulable")
     assert [pod["metadata"]["uid"] for pod in member.live_pods("store")] == [store["uid"]]
 
-    member.write("/srv/done", "")
+    member.write("/opt/job/done", "")
     assert member.wait_for_pod("train", "Succeeded")["metadata"]["uid"] == job["uid"]
     rc, output = reboot()
 

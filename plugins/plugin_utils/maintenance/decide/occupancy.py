@@ -50,12 +50,6 @@ class Occupancy:
         return [tenant for tenant in self.tenants if tenant.kind is Kind.HOLD and not tenant.unreadable]
 
     @property
-    def kept_devices(self) -> list[str]:
-        """The devices of the holds that last through the work."""
-        kept = filter(self.pause.client_of, self.plain_holds)
-        return [device for hold in kept for device in hold.devices or ()]
-
-    @property
     def waivers(self) -> Waivers:
         """The tenants that the operator has chosen not to wait for."""
         return requested_waivers(

@@ -42,16 +42,17 @@ SUBJECTS ?= $(ALL_SUBJECTS)
 # The tests that CI repeats on the oldest versions. `make test-matrix` runs the others too.
 OLDEST_CORE_TESTS := oldest_core
 OLDEST_PYTHON_TESTS := first_case and not hypothesis
-OLDEST_PYTHON_PATHS := $(addprefix tests/unit/,formats engine trust health hosts app/cli app/helper app/run)
+OLDEST_PYTHON_PATHS := $(addprefix tests/unit/,formats engine trust health hosts entry/cli entry/helper converge)
 # The tests of `make test-latest-core`: Ansible's private interfaces, and the playbooks that depend on them most.
 LATEST_CORE_TESTS := $(patsubst %,tests/sim/test_%.py,ansible_internals fleet_units output rollout secrets)
 LATEST_CORE := $(BUILD)/latest-core
 # Tests of the code that runs on managed hosts, where Ansible is not installed.
-HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds app hosts)
+HOST_TESTS := $(addprefix tests/unit/,formats engine system nvidia tenants trust units health holds converge operations \
+  maintenance/host entry hosts)
 # These also drive the controller's code, which imports Ansible.
 CONTROLLER_TESTS := $(addprefix tests/unit/,tenants/test_guards.py tenants/test_table.py units/test_null_settings.py \
-  tenants/test_device_rules.py tenants/test_gpu_containers.py app/passes/test_rollout_views.py \
-  app/uninstall/test_uninstalled_files.py app/maintenance/test_rollback_driver.py \
+  tenants/test_device_rules.py tenants/test_gpu_containers.py operations/passes/test_rollout_views.py \
+  entry/uninstall/test_uninstalled_files.py maintenance/host/test_rollback_driver.py \
   units/container_toolkit/test_skip.py)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster

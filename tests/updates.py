@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 
 SYSTEM = Scope(follows_driver=False)

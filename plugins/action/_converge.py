@@ -10,7 +10,7 @@ from typing import Any
 
 from ansible.utils.display import Display
 
-from ..module_utils.app.run.summary import join_messages
+from ..module_utils.converge.summary import join_messages
 from ..plugin_utils.ansible_internals.actions import load_action, without_traces
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import read_node_spec

@@ -10,7 +10,7 @@ from typing import Any
 
 from ansible.plugins.action import ActionBase
 
-from ..module_utils.app.run.summary import FAIL_ON
+from ..module_utils.converge.summary import FAIL_ON
 from ..module_utils.units.normalize import normalize_unit_name
 from ..plugin_utils.report.document import STATUS, verdict
 from ..plugin_utils.roles.units import named_units, read_section

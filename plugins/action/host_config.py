@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ..module_utils.app.module_options import GROUP_OPTIONS
+from ..module_utils.converge.module_options import GROUP_OPTIONS
 from ..modules.host_config import OPTIONS
 from ..plugin_utils.spellings import Respelling
 from ..plugin_utils.transport.module_action import ModuleAction

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..module_utils.app.diagnostics.text import format_doctor
+from ..module_utils.operations.diagnostics.text import format_doctor
 from ..plugin_utils.next_command import complete_commands
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.module_action import ModuleAction

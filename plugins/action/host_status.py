@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..module_utils.app.diagnostics.text import format_status
+from ..module_utils.operations.diagnostics.text import format_status
 from ..modules.host_status import OPTIONS
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.action import ProgramAction

@@ -14,7 +14,7 @@ from typing import Any
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ..module_utils.app.diagnostics.owners import is_sick
+from ..module_utils.operations.diagnostics.owners import is_sick
 from ..plugin_utils.play_hosts import included_hosts
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.driver_branches import mixed_branch_lines

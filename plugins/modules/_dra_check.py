@@ -24,7 +24,7 @@ EXAMPLES = r"""
   bettercompute.bcd._dra_check:
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
@@ -32,8 +32,8 @@ OPTIONS = {"removal": {"type": "bool", "default": False}}
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.dra_check import check_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.device_plugin.dra_check import check_result
 
     module = create_module(OPTIONS)
     exit_with(module, check_result(module.params["removal"]))

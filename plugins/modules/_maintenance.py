@@ -29,7 +29,7 @@ options:
     choices: [read, hold, release]
     default: read
   request:
-    description: The name of a function in C(app/maintenance/request.py). Without one, only the lease is handled.
+    description: The name of a function in C(maintenance/request.py). Without one, only the lease is handled.
     type: str
   arguments:
     description: The arguments of that function.
@@ -45,7 +45,7 @@ EXAMPLES = r"""
     request: probe
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
@@ -60,8 +60,8 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.request import maintenance_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.request import maintenance_result
 
     module = create_module(OPTIONS)
     exit_with(module, maintenance_result(module.params, module.check_mode))

@@ -38,7 +38,7 @@ EXAMPLES = r"""
     units: [bcd-agent.timer, bcd-agent.service]
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
@@ -51,9 +51,9 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.unit_files import unit_files_result
     from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.unit_files import unit_files_result
 
     module = create_module(OPTIONS)
     exit_with(module, unit_files_result(machine.open_machine(), module.params, module.check_mode))

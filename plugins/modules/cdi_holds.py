@@ -502,19 +502,22 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import HOLDS_OPTIONS, HOLDS_RULES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import (
+    HOLDS_OPTIONS,
+    HOLDS_RULES,
+)
 
 OPTIONS = HOLDS_OPTIONS
 RULES = HOLDS_RULES
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import holds_result
 
     module = create_module(OPTIONS, **RULES)
     exit_with(module, holds_result(module.params, module.check_mode))

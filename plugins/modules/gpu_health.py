@@ -199,11 +199,11 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import GROUP_OPTIONS
 
 OPTIONS = {
     "clear": {"type": "list", "elements": "str", "default": []},
@@ -215,8 +215,8 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import (
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import (
         failure_message,
         health_result,
     )

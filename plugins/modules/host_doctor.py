@@ -115,11 +115,11 @@ report:
   elements: str
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import GROUP_OPTIONS
 
 OPTIONS = {
     "capture": {"type": "bool", "default": False},
@@ -131,8 +131,8 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import (
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import (
         doctor_result,
         failure_message,
     )
@@ -140,7 +140,7 @@ def main() -> None:
     module = create_module(OPTIONS)
     result = doctor_result(module.params["expected_rdma_ports"], module.params["expected_rdma_rate"])
     if module.params["capture"]:
-        from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
+        from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import with_capture
 
         result = with_capture(result)
     exit_with(module, result, result.get("msg") or failure_message(result, module.params["fail_on"]) or None)

@@ -73,20 +73,20 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import GROUP_OPTIONS
 
 OPTIONS = {**GROUP_OPTIONS}
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather_section import (
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather_section import (
         gathered_section_result,
     )
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
 
     exit_with(create_module(OPTIONS), gathered_section_result())
 

@@ -449,11 +449,11 @@ ansible_facts:
           elements: str
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import GROUP_OPTIONS
 
 OPTIONS = {
     "availability": {"type": "bool", "default": False},
@@ -463,8 +463,8 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import info_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import info_result
 
     module = create_module(OPTIONS)
     exit_with(module, info_result(module.params["availability"], module.params["labels"]))

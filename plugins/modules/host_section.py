@@ -233,19 +233,22 @@ ansible_stats:
   type: dict
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import SECTION_OPTIONS, SECTION_RULES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import (
+    SECTION_OPTIONS,
+    SECTION_RULES,
+)
 
 OPTIONS = SECTION_OPTIONS
 RULES = SECTION_RULES
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import section_result
 
     module = create_module(OPTIONS, **RULES)
     exit_with(module, section_result(module.params, module.check_mode))

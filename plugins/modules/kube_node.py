@@ -231,11 +231,11 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import GROUP_OPTIONS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import GROUP_OPTIONS
 
 OPTIONS = {
     "state": {"type": "str", "choices": ["cordoned", "drained", "schedulable"], "required": True},
@@ -250,8 +250,8 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.kube_node import node_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.kube_node import node_result
 
     module = create_module(OPTIONS)
     exit_with(module, node_result(module.params, module.check_mode))

@@ -333,18 +333,18 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import unit_options
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import unit_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.settings import FIELDS
 
 OPTIONS = {**unit_options(FIELDS), "spare_driver": {"type": "bool"}}
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import run_unit
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import run_unit
     from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 
     run_unit(UNIT, OPTIONS)

@@ -225,11 +225,11 @@ retryable:
   type: bool
 """
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.python_version import require_supported_python
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_version import require_supported_python
 
 require_supported_python()
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.module_options import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import (
     ASSIGNMENT_OPTIONS,
     GROUP_OPTIONS,
 )
@@ -248,8 +248,11 @@ OPTIONS = {
 
 
 def main() -> None:
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.sign_spec import is_key_file, sign_result
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.signed.sign_spec import (
+        is_key_file,
+        sign_result,
+    )
 
     module = create_module(OPTIONS, required_one_of=[["host", "devices"]])
     if is_key_file(module.params["private_key"]):

@@ -22,12 +22,12 @@ import time
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds
 from tests.bench.bench_host import BenchHost, Work
 from tests.kubelet.pods import Container, Pod
 from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, uuids

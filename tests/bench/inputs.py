@@ -17,18 +17,18 @@ import time
 import tracemalloc
 from pathlib import Path
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import (
     SectionOptions,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import cpulist, toml, yaml_subset
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import pod_resources
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.mig import probe as mig
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi import client as smi_lists
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.boot import grub
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join.swap import sources
 from tests.fuzz import seeds

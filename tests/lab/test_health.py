@@ -13,7 +13,7 @@ from tests.lab.program import MODULE_UTILS
 # What the module gpu_health calls.
 CHECK = f"""
 import json
-from {MODULE_UTILS}.app.health.check import health_result
+from {MODULE_UTILS}.operations.health.check import health_result
 print(json.dumps(health_result(False, [])))
 """
 # Without monitoring, the passes of the other tests stay as they are.

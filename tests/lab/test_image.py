@@ -28,7 +28,7 @@ UNITS = {
 PASS = """
 import json, sys
 sys.path.append("/opt")
-from module_utils.app.passes.section import section_result
+from module_utils.operations.passes.section import section_result
 json.dump(section_result(json.load(sys.stdin), False), sys.stdout)
 """
 # This machine's kernel is visible, but read-only. The mounts and the loop device end with the namespace.

@@ -21,8 +21,8 @@ pytestmark = pytest.mark.matrix
 # yet, and then make one function below the root port a GPU of a host that is no virtual machine.
 SCRIPT = f"""
 import glob, json, os, re, subprocess, tempfile
-from {MODULE_UTILS}.app.diagnostics.verify.acs import check_acs, read_control
-from {MODULE_UTILS}.app.diagnostics.verify.run import verify_result
+from {MODULE_UTILS}.operations.diagnostics.verify.acs import check_acs, read_control
+from {MODULE_UTILS}.operations.diagnostics.verify.run import verify_result
 from {MODULE_UTILS}.engine.host import Host
 from {MODULE_UTILS}.errors import StepFailed
 from {MODULE_UTILS}.health.rdma import with_flaps

@@ -16,7 +16,7 @@ from tests.real.container import CHECKOUT, REBOOT_REQUEST, SHUTDOWN, run_playboo
 CODE = {"/opt/bcd/plugins": CHECKOUT / "plugins"}  # the bind that `probe` needs
 PROBE = """\
 import json
-from plugins.module_utils.app.maintenance import control_node, other_nodes
+from plugins.module_utils.maintenance import control_node, other_nodes
 from plugins.module_utils.engine.host import Host
 print(json.dumps({}(Host())))
 """

@@ -128,7 +128,7 @@ def listen() -> None:
             os.dup2(listener.fileno(), 3)
             os.environ.update(LISTEN_FDS="1", LISTEN_PID=str(os.getpid()))
             sys.path[:] = [CODE, *(place for place in sys.path if place != "/.sim/lib")]
-            from bcd.app.helper.service import serve  # type: ignore[import-not-found]
+            from bcd.entry.helper.service import serve  # type: ignore[import-not-found]
 
             os._exit(serve())
         _pid, status = os.waitpid(service, 0)

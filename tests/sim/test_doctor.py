@@ -1,13 +1,13 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The doctor playbook fails hosts by bcd_doctor_fail_on. tests/unit/app/diagnostics has the checks."""
+"""The doctor playbook fails hosts by bcd_doctor_fail_on. tests/unit/operations/diagnostics has the checks."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import replay
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import replay
 from tests.sim.few_hosts import build, of_task
 
 UNSIGNED = "bcd helper applies host units unsigned unless the node itself presents a trust bundle"

@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.exit_status import PROGRESSING
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.exit_status import PROGRESSING
 from tests.pki import ControlPlane
 from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost

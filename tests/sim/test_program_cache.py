@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.cache import MAX_ENTRIES
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.protocol import CACHE, TEMPORARY_PREFIX
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.cache import MAX_ENTRIES
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.protocol import CACHE, TEMPORARY_PREFIX
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport import commands
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import may_have_started
 from tests.sim import controller, fleet

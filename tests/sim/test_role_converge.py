@@ -308,7 +308,7 @@ def cases(tmp_path_factory: pytest.TempPathFactory) -> Cases:
 
 @pytest.mark.matrix
 def test_fail_on_decides_whether_a_host_fails(cases: Cases) -> None:
-    """tests/unit/app/run has every pair of a state and a threshold."""
+    """tests/unit/converge has every pair of a state and a threshold."""
     assert "no.such_key" in cases.failure("strict")
     assert cases.failure("lenient") == ""
     assert states(cases.status("lenient")) == {"sysctl": "failed"}

@@ -9,9 +9,9 @@ import os
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.lock import host_lock
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
 from tests.unit.fakes.fake_host import FakeHost
 
 

@@ -14,8 +14,8 @@ import pytest
 from tests.tools.paths import TOP
 
 PREAMBLE = """\
-from {package}.app.run.options import SectionOptions
-from {package}.app.run.summary import waits_for
+from {package}.converge.options import SectionOptions
+from {package}.converge.summary import waits_for
 from {package}.engine.outcome import Failure, Outcome
 from {package}.engine.plan import PlanBuilder
 from {package}.engine.results import SectionResult, UnitResult

@@ -4,7 +4,7 @@
 """The contract of a unit's gather.py, which proposes settings that describe the host.
 
 `gather(host, applied)` only reads. `applied` is the unit's last applied wire settings, or None. The proposals are
-planned afterwards, and those that would disturb the host are left out (see app/run/gather.py).
+planned afterwards, and those that would disturb the host are left out (see converge/gather.py).
 """
 
 from __future__ import annotations

@@ -44,7 +44,7 @@ class StateFile(Generic[T]):
     * `decode` turns an intact object into the content, and `encode` does the reverse. `dict` keeps the object.
     * `if_lost` describes the cost of moving a damaged file away, for the error message.
     * A `disposable` file reads as missing if it is damaged or from a newer release.
-      List any other in `Unit.state_files` or in app/diagnostics/doctor/state_files.py, for the doctor.
+      List any other in `Unit.state_files` or in operations/diagnostics/doctor/state_files.py, for the doctor.
     * With `names`, a regular expression, `path` is a directory of such files, and `at` selects one.
     * `version` is the format that is written. `decode` also gets the earlier ones, which must fit the same shape.
     """

@@ -24,7 +24,7 @@ Follow-ups (`schedules`, `completes`)
 
 Shared follow-ups (`is_shared`)
     If several units of a pass plan the same command, one run completes it for all that have reached it. Until then
-    their follow-ups stay saved, and they neither converge nor ask for a reboot. See app/run/order.py.
+    their follow-ups stay saved, and they neither converge nor ask for a reboot. See converge/order.py.
 
 Tries (`tries`, `retry`)
     Some steps may legitimately fall short: the kernel allocates fewer huge pages than requested, or a GPU reset fails.

@@ -41,7 +41,7 @@ ORDER = (
     CONTAINER_TOOLKIT,
     K8S_JOIN,
 )
-# The units that build on each unit. It serves where no probe can tell, as in check mode: see app/run/applied.py.
+# The units that build on each unit. It serves where no probe can tell, as in check mode: see converge/applied.py.
 GPU_UNITS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING, CONTAINER_TOOLKIT)
 DEPENDENTS = {
     KERNEL_MODULES: (SYSCTL,),

@@ -4,7 +4,7 @@
 """What bcd may show of a foreign file, which is any file that it does not manage as a whole.
 
 No pattern recognizes every secret, so these are allow-lists: what they do not name reaches no diff, capture or adopted
-inventory. `app/capture` has further lists for what bcd only reads.
+inventory. `entry/capture` has further lists for what bcd only reads.
 """
 
 from __future__ import annotations

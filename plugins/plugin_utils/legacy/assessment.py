@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ...module_utils.app.run.summary import CONVERGED, message_of, steps_left, waits_for
+from ...module_utils.converge.summary import CONVERGED, message_of, steps_left, waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, K8S_JOIN, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
 from ...module_utils.formats.text import join_first

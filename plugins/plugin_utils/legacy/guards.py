@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from ...module_utils.app.run.summary import waits_for
+from ...module_utils.converge.summary import waits_for
 from ...module_utils.engine.results import SectionResult, UnitResult
 from ...module_utils.engine.unit_names import CONTAINER_TOOLKIT, K8S_JOIN, NVIDIA_DRIVER
 from ...module_utils.system.maintenance.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK

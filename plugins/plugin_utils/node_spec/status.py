@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.app.run.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
+from ...module_utils.converge.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
 from ..ansible_internals.values import warning_text
 from .document import NodeSpec
 

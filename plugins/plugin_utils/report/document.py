@@ -55,13 +55,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, cast, get_args
 
-from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.diagnostics.text import is_overdue
-from ...module_utils.app.run import summary
-from ...module_utils.app.run.summary import describe_releases, describe_removals, removal_label
+from ...module_utils.converge import summary
+from ...module_utils.converge.summary import describe_releases, describe_removals, removal_label
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.operations.diagnostics.owners import is_sick
+from ...module_utils.operations.diagnostics.text import is_overdue
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
 from ..roles.signed_spec import value_of
 from .host_facts import (

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.app.diagnostics.text import abbreviate, wrapped
+from ...module_utils.operations.diagnostics.text import abbreviate, wrapped
 
 ADVICE = "To keep a pool alike, set branch to a number on nvidia-driver, and run rollout."
 

@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from ...module_utils.app.diagnostics.owners import is_sick
+from ...module_utils.operations.diagnostics.owners import is_sick
 from .document import PLAN, STATUS
 from .shapes import BOOLEAN, NUMBER, TEXT, ByName, Each, Maybe, ShapeError, fit
 

@@ -11,12 +11,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.app.diagnostics.owners import HEALTHY, SICK, UNKNOWN, tenant_errors, with_owners
-from ...module_utils.app.diagnostics.text import summarize_facts, summary_errors
-from ...module_utils.app.run.summary import join_messages
+from ...module_utils.converge.summary import join_messages
 from ...module_utils.engine.codes import FailureReason
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.holds.assignment import UNIT
+from ...module_utils.operations.diagnostics.owners import HEALTHY, SICK, UNKNOWN, tenant_errors, with_owners
+from ...module_utils.operations.diagnostics.text import summarize_facts, summary_errors
 from ...module_utils.tenants.model import Tenant, from_facts
 from .shapes import BOOLEAN, NUMBER, TEXT, All, ByName, Each, Maybe, fit, maybe, text
 

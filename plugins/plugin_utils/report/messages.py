@@ -9,9 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.diagnostics.text import is_overdue, with_conditions
-from ...module_utils.app.run.summary import (
+from ...module_utils.converge.summary import (
     broken_boot_message,
     is_held_for_rollout,
     needs_consent,
@@ -22,6 +20,8 @@ from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import Reason, WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.formats.text import group_similar, join_first, without_cpu_numbers
+from ...module_utils.operations.diagnostics.owners import is_sick
+from ...module_utils.operations.diagnostics.text import is_overdue, with_conditions
 from ...module_utils.system.maintenance.rollout_status import rollout_label
 
 ALL_UNITS = "all units"

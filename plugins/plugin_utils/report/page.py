@@ -18,7 +18,7 @@ from typing import Any
 
 from markupsafe import Markup
 
-from ...module_utils.app.diagnostics.owners import is_sick
+from ...module_utils.operations.diagnostics.owners import is_sick
 from .page_devices import GpuDiagrams
 from .page_fleet import render_health, render_patching, render_pools, render_removals, render_waits
 from .page_history import render_history, state_history

@@ -11,7 +11,8 @@ from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
-from ...module_utils.app.diagnostics.owners import (
+from ...module_utils.formats.text import join_first
+from ...module_utils.operations.diagnostics.owners import (
     SICK,
     health_label,
     label,
@@ -21,7 +22,6 @@ from ...module_utils.app.diagnostics.owners import (
     owners_of,
     part_owners,
 )
-from ...module_utils.formats.text import join_first
 from ...module_utils.tenants.model import HOLDS
 from .templating import render
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from markupsafe import Markup
 
-from ...module_utils.app.diagnostics.owners import all_gpus, owners_of
+from ...module_utils.operations.diagnostics.owners import all_gpus, owners_of
 from .document import UNMANAGED, removals_of
 from .messages import CATEGORY_TITLES, host_messages, mask_host_name, unmask_host_name
 from .page_labels import host_state

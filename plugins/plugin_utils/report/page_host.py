@@ -10,9 +10,9 @@ from typing import Any
 
 from markupsafe import Markup
 
-from ...module_utils.app.diagnostics.owners import all_gpus
-from ...module_utils.app.diagnostics.text import has_patch_state, patch_facts
-from ...module_utils.app.run.summary import describe_agent_action
+from ...module_utils.converge.summary import describe_agent_action
+from ...module_utils.operations.diagnostics.owners import all_gpus
+from ...module_utils.operations.diagnostics.text import has_patch_state, patch_facts
 from .document import removals_of
 from .messages import host_wide_reasons, reasons
 from .page_devices import GpuDiagrams, render_hugepages

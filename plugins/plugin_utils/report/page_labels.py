@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.run.summary import removal_label
+from ...module_utils.converge.summary import removal_label
 from ...module_utils.engine.codes import Reason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import ORDER
+from ...module_utils.operations.diagnostics.owners import is_sick
 from .document import is_failing
 from .messages import describe_host, reasons
 

@@ -10,10 +10,10 @@ from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
-from ...module_utils.app.diagnostics.owners import is_sick
-from ...module_utils.app.diagnostics.text import is_overdue
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.holds.assignment import UNIT
+from ...module_utils.operations.diagnostics.owners import is_sick
+from ...module_utils.operations.diagnostics.text import is_overdue
 from .document import PLACE_KEYS, removals_of
 from .messages import CATEGORY_TITLES, unit_categories
 from .page_labels import MARKS, UNIT_MARKS, counted, host_state, unit_position, unit_state, unit_summary

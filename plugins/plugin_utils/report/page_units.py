@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from markupsafe import Markup
 
-from ...module_utils.app.run.summary import removal_label
+from ...module_utils.converge.summary import removal_label
 from ...module_utils.engine.codes import Reason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import unnamed

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...module_utils.app.diagnostics.text import abbreviate, has_patch_state, is_overdue
+from ...module_utils.operations.diagnostics.text import abbreviate, has_patch_state, is_overdue
 from ...module_utils.system.maintenance.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 from ...module_utils.system.maintenance.updates import missing
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, NamedTuple
 
-from ...module_utils.app.diagnostics.text import (
+from ...module_utils.operations.diagnostics.text import (
     abbreviate,
     format_date,
     is_overdue,

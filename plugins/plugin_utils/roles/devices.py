@@ -10,7 +10,7 @@ from typing import Any
 
 from ansible.module_utils.parsing.convert_bool import boolean
 
-from ...module_utils.app.run.summary import FAIL_ON
+from ...module_utils.converge.summary import FAIL_ON
 from ..node_spec.source import read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from functools import reduce
 from typing import Any
 
-from ...module_utils.app.run.summary import broken_boot_message, steps_left
+from ...module_utils.converge.summary import broken_boot_message, steps_left
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import in_order
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from ...module_utils.app.run.notices import units_of
-from ...module_utils.app.run.summary import with_removal
+from ...module_utils.converge.notices import units_of
+from ...module_utils.converge.summary import with_removal
 from ...module_utils.engine.codes import REMOVED
 from ...module_utils.engine.unit_names import in_order
 from ...module_utils.formats.text import join_first

@@ -9,9 +9,9 @@ import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
-from ...module_utils.app.run import summary
-from ...module_utils.app.run.notices import describe_running_work, parts_of
-from ...module_utils.app.run.summary import describe_agent_action, describe_releases, describe_removals, with_removal
+from ...module_utils.converge import summary
+from ...module_utils.converge.notices import describe_running_work, parts_of
+from ...module_utils.converge.summary import describe_agent_action, describe_releases, describe_removals, with_removal
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import NEXT_BOOT_BROKEN, Removal
 from ...module_utils.engine.results import UnitResult, WaitEntry

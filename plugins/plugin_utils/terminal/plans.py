@@ -12,7 +12,7 @@ from typing import Any
 
 from ansible import context
 
-from ...module_utils.app.run.summary import steps_left
+from ...module_utils.converge.summary import steps_left
 from ...module_utils.engine import unit_names
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.formats.text import join_first

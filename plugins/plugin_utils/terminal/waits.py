@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from ansible import constants
 
-from ...module_utils.app.run.notices import describe_result, units_of
-from ...module_utils.app.run.summary import is_held_for_rollout, needs_consent, steps_left
+from ...module_utils.converge.notices import describe_result, units_of
+from ...module_utils.converge.summary import is_held_for_rollout, needs_consent, steps_left
 from ...module_utils.engine.codes import WaitReason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER

@@ -12,7 +12,7 @@ from __future__ import annotations
 import hashlib
 from shlex import quote
 
-from ...module_utils.app.program.protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
+from ...module_utils.entry.program.protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
 from ...module_utils.installation import REQUEST, SCRIPT, SCRIPT_MARKER
 
 CAN_RECEIVE = "bcd-can-receive-program"  # printed if no program answered and the account is root
@@ -33,9 +33,9 @@ RECEIVE = "; ".join(
         "sys.path.insert(0, file.name)",
         "import atexit",
         "atexit.register(file.close)",
-        "from bcd.app.program.importer import use_source_importer",
+        "from bcd.entry.program.importer import use_source_importer",
         "use_source_importer(file.name)",
-        "from bcd.app.program.cache import run_and_store",
+        "from bcd.entry.program.cache import run_and_store",
         "sys.exit(run_and_store(archive, sys.argv[1]))",
     )
 )

@@ -11,11 +11,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, cast
 
-from ...module_utils.app.run import summary
-from ...module_utils.app.run.option_records import from_params
-from ...module_utils.app.run.options import SectionOptions
-from ...module_utils.app.run.result import render
-from ...module_utils.app.run.success import is_tolerated, judges_waits
+from ...module_utils.converge import summary
+from ...module_utils.converge.option_records import from_params
+from ...module_utils.converge.options import SectionOptions
+from ...module_utils.converge.result import render
+from ...module_utils.converge.success import is_tolerated, judges_waits
 from ...module_utils.engine.outcome import Outcome, Pending
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, named

@@ -24,19 +24,19 @@ from ..files import PRIVATE, write_atomically
 
 PACKAGE = "bcd"
 SOURCES = str(Path(__file__).resolve().parents[2] / "module_utils")
-NEEDS_ANSIBLE = ("app/ansible_module.py",)  # a host has no Ansible
+NEEDS_ANSIBLE = ("entry/ansible_module.py",)  # a host has no Ansible
 ZIP_EPOCH = (1980, 1, 1, 0, 0, 0)
 REGULAR_FILE = 0o100644
 UNIX = 3
 MAIN = """import sys
 
-from bcd.app.python_version import version_error
+from bcd.entry.python_version import version_error
 
 error = version_error("bcd_program_python")
 if error:
     sys.exit(error)
 
-from bcd.app.cli.main import main
+from bcd.entry.cli.main import main
 
 sys.exit(main(sys.argv[1:]))
 """

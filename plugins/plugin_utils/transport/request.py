@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Build a request for the program and turn its output into a task result (see module_utils/app/program/request.py).
+"""Build a request for the program and turn its output into a task result (see module_utils/entry/program/request.py).
 
 The controller does here what AnsibleModule does on the host: it validates the options, adds `invocation` to the result
 and removes secrets from it.
@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
-from ...module_utils.app.program.protocol import ANSWER, STARTED
+from ...module_utils.entry.program.protocol import ANSWER, STARTED
 from ...module_utils.formats.redaction import redact
 from ...module_utils.installation import VERSION
 from ..ansible_internals.values import to_json_types

@@ -13,7 +13,7 @@ from tests.real.boot.test_modprobe import module_file
 OLD, NEW = "6.12.9-amd64", "6.12.10-amd64"
 IMPORTS = """
 import json
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import next_boot
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import next_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import open_machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import find_upgrader
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot import check

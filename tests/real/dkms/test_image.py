@@ -11,9 +11,9 @@ from contextlib import nullcontext
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import section_result
 from tests.real.dkms.debian import Debian
 from tests.real.dkms.host import PROGRAMS, REAL_PATHS, RealCommands
 

@@ -13,7 +13,9 @@ from pathlib import Path
 import pytest
 import tomllib
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.runtimes import check_runtimes
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.runtimes import (
+    check_runtimes,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.compat.versions import RELEASES, Version, extract_release
 from tests.gpu.model import Machine

@@ -32,7 +32,7 @@ TOOLKIT = "/etc/nvidia-container-runtime/config.toml"
 RIVAL = """\
 import sys, time
 sys.path.insert(0, "/usr/lib/bcd/bcd.pyz")
-from bcd.app.device_plugin import offer, protocol, server
+from bcd.entry.device_plugin import offer, protocol, server
 from bcd.engine.grpc import unary
 server.grant = lambda ids, *_: offer.Grant(tuple(f"nvidia.com/gpu={it}" for it in ids), {})
 rival = server.Server(protocol.DIRECTORY + "/" + sys.argv[1], offer.Holds)

@@ -23,7 +23,7 @@ def main():
     signal.signal(signal.SIGTERM, lambda *_: os._exit(0))
     sys.path.insert(0, "/opt/bcd")
     offer, protocol, server = (
-        import_module(f"module_utils.app.device_plugin.{name}") for name in ("offer", "protocol", "server")
+        import_module(f"module_utils.entry.device_plugin.{name}") for name in ("offer", "protocol", "server")
     )
     unary = import_module("module_utils.engine.grpc").unary
     server.grant = lambda ids, *_: offer.Grant((), {"NVIDIA_VISIBLE_DEVICES": ",".join(ids)})

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
 from tests.real.nvidia.hosts import RealSmiHost
 from tests.unit.gpu.test_gpu_hosts import H100, MIG, SETTINGS, converge
 

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import capture, replay
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import capture, replay
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import section_result
 from tests.real.nvidia.hosts import RealSmiHost
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.params import SECTION_OPTIONS
 from tests.unit.fakes.sick_host import check, xid
 from tests.unit.gpu.test_gpu_hosts import A100, H100

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from tests.real.nvidia.hosts import RealSmiHost
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.hold_host import part
 from tests.unit.fakes.sick_host import KMSG, check, reset
 from tests.unit.gpu.test_gpu_hosts import A100, H100

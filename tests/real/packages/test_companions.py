@@ -28,8 +28,8 @@ from pathlib import Path
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository

@@ -23,11 +23,11 @@ from tests.real.packages.test_playbook import forwarding
 from tests.real.packages.test_successors import archives
 from tests.sim import controller, fleet
 from tests.sim.driver_rollout import MACHINE, stats
-from tests.unit.app.maintenance.test_downloads import prepare, set_phase
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_archives import DGX_OS_7, PIN_FILE, R595, UBUNTU_FULL
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.fakes.packaged_host import PackagedHost
+from tests.unit.maintenance.host.test_downloads import prepare, set_phase
 from tests.unit.units.nvidia_driver.test_successors import SIGNED
 
 # As in Debian's and Ubuntu's container images.

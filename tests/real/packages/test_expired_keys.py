@@ -10,12 +10,12 @@ import shutil
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.source_keys import (
-    renewed_keys,
-)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import read_keys, signing_expiries
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.source_keys import (
+    renewed_keys,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.upgrade import RPM_KEYS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import probe as toolkit_probe

@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import read_updates
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.patch import read_updates
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.advice import describe_module
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
@@ -23,7 +23,7 @@ from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import IMAGES, UPDATES
 from tests.real.packages.test_sources import unattended_command
 from tests.real.packages.test_stock_images import VENDOR, assert_boots_a_new_kernel, example
-from tests.unit.app.run.test_whole_host import run_pass, states
+from tests.unit.converge.test_whole_host import run_pass, states
 from tests.unit.fakes import promises
 from tests.updates import update_driver
 

@@ -9,8 +9,8 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import diagnose
 from tests.real.packages.ageing_host import AgeingHost
 from tests.real.packages.hosts import DRIVER, converge
 from tests.unit.fakes import promises

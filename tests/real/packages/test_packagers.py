@@ -9,8 +9,8 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import read_keys
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import rollout_record
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import packages, successors
 from tests.real.packages import stock_host

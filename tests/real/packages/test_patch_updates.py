@@ -10,12 +10,12 @@ import shutil
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.patch import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import MirrorOutage, StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.patch import (
     install_updates,
     read_updates,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import MirrorOutage, StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from tests.real.packages.ageing_host import AgeingHost
 from tests.real.packages.hosts import ZYPP_CONF, converge

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import (
-    require_source,
-    require_target,
-)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import armour, read_keys
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import (
+    require_source,
+    require_target,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.repository import Repository
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import probe as toolkit_probe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT as TOOLKIT

@@ -10,18 +10,18 @@ import re
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_source
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import require_source
 from tests.manual import readme_units, units_of
 from tests.real.packages.hosts import DRIVER, administer, converge
 from tests.real.packages.repositories import KERNEL, NEW, NEWER, NEXT_KERNEL
 from tests.real.packages.stock_archives import DEBIAN_KERNELS, EARLY_595, LATE_595, SUSE_KERNELS, UBUNTU_KERNELS
 from tests.real.packages.stock_host import StockHost, trust_test_key
 from tests.tools.paths import TOP
-from tests.unit.app.run.test_whole_host import run_pass, states
+from tests.unit.converge.test_whole_host import run_pass, states
 from tests.unit.fakes import promises
 
 MIG = {"gpu-settings": {"powerLimitWatts": 500}, "mig-layout": {"layout": "all-1g.10gb"}}

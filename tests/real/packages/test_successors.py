@@ -17,10 +17,10 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.driver_components import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.driver_components import (
     probe_lost_components,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.real import install
 from tests.real.packages.hosts import DRIVER, GpuHost, administer, attach, converge
 from tests.real.packages.managers import Manager, driver_versions, on

@@ -15,7 +15,7 @@ from tests.real.packages.hosts import administer
 from tests.real.packages.repositories import NEW, NEWER, OLD, ubuntu_driver, write_debs
 from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import assert_boots_a_new_kernel, driver_versions
-from tests.unit.app.run.test_whole_host import run_pass
+from tests.unit.converge.test_whole_host import run_pass
 from tests.updates import update_driver, update_system
 
 FABRIC = "nvidia-fabricmanager-580"

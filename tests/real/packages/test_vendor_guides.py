@@ -12,7 +12,7 @@ from tests.real.packages.mirror import MANAGED_FILES
 from tests.real.packages.stock_host import ImageManager, StockHost, trust_test_key
 from tests.real.packages.test_kernel_updates import converge_all
 from tests.real.packages.test_stock_images import example
-from tests.unit.app.run.test_whole_host import run_pass
+from tests.unit.converge.test_whole_host import run_pass
 
 pytestmark = pytest.mark.matrix
 LISTS = "/etc/apt/sources.list.d"

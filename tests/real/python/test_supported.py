@@ -33,7 +33,7 @@ for module in pkgutil.walk_packages(bcd.__path__, "bcd."):
     try:
         importlib.import_module(module.name)
     except ModuleNotFoundError as error:
-        assert error.name == "bcd.app.ansible_module", error  # the Ansible adapter is not part of the program
+        assert error.name == "bcd.entry.ansible_module", error  # the Ansible adapter is not part of the program
     print(module.name)
 """
 
@@ -121,4 +121,4 @@ def test_every_file_of_the_program_imports_without_a_warning(worker):
     done = worker.host.run(worker.host.python, "-I", "-W", "error", "-c", IMPORT_EVERYTHING)
     assert done.returncode == 0
     assert done.stderr == ""
-    assert "bcd.app.cli.main" in done.stdout.split()
+    assert "bcd.entry.cli.main" in done.stdout.split()

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.install import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.install import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT
 from tests.real.python.hosts import interpreter, play, variables
 from tests.sim import fleet

@@ -31,7 +31,7 @@ STATES = {
 FIND = """
 import sys
 sys.path.insert(0, "/opt/plugins")
-from module_utils.app.clients.failures import find_failed
+from module_utils.operations.clients.failures import find_failed
 from module_utils.engine.host import Host
 from module_utils.system.maintenance.paused import Entry
 for entry in find_failed(Host(), [Entry("service", f"{name}.service") for name in sys.argv[1:]]):

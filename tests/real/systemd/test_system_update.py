@@ -13,7 +13,7 @@ from tests.real.systemd.host_state import unit_property
 UPDATE = """
 import sys
 sys.path.insert(0, "/opt/plugins")
-from module_utils.app.maintenance.update.patch import install_updates, read_updates
+from module_utils.maintenance.update.patch import install_updates, read_updates
 from module_utils.engine.host import Host
 from module_utils.engine.state_files import StateFiles
 from module_utils.system.maintenance.updates import Scope

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import re
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.features import with_slurm
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import EMPTY_CONTEXT, reconcile_unit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.plan import UNIT
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import EMPTY_CONTEXT, reconcile_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.features import with_slurm
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.plan import UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.sim import slurm
 

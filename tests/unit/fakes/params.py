@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import declared
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions, SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import declared
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions, SectionOptions
 
 SECTION_OPTIONS = {name: option.default for name, option in declared(SectionOptions).items()}
 HOLDS_OPTIONS = {name: option.default for name, option in declared(HoldsOptions).items()}

@@ -5,9 +5,9 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import health_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.reset.run import reset_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import health_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.reset.run import reset_result
 
 KMSG = "/dev/kmsg"
 

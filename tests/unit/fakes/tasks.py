@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from importlib import import_module
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 

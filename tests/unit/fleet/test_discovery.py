@@ -8,9 +8,12 @@ from __future__ import annotations
 import pytest
 from ansible.utils.display import Display
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.labels import READERS, discover_labels
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.labels import (
+    READERS,
+    discover_labels,
+)
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.discovery import DISCOVERABLE, needs_discovery
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory import InventoryHost, build_fleet

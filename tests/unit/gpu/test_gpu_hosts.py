@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import probe as doctor
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import inventory
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.probe import read_cards
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor import probe as doctor
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import inventory
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT as FABRIC
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT as SETTINGS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing.unit import UNIT as SHARING

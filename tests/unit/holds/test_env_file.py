@@ -9,9 +9,9 @@ import shlex
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import bind
-from tests.unit.app.helper.helped import stand_in
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import holds_result
+from tests.unit.entry.helper.helped import stand_in
 from tests.unit.fakes.hold_host import assign, converge_holds, hold_host, reasons, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
 

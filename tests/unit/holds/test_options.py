@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import converge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
-from tests.unit.app.helper import helped
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.hold_host import assign, hold_host, part, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS
 

@@ -11,7 +11,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from tests.unit.app.helper.helped import stand_in
+from tests.unit.entry.helper.helped import stand_in
 from tests.unit.fakes.hold_host import KUBERNETES, assign, converge_holds, events, hold_host, uuids
 
 GPU, OTHER = uuids(hold_host())

@@ -35,8 +35,8 @@ def python(code: str, given: str = "") -> subprocess.CompletedProcess[str]:
     return subprocess.run(argv, input=given, capture_output=True, text=True, check=False)
 
 
-# Prints the names on its standard input that cannot be imported. import-linter rules out cycles except within app, so
-# each file of app is imported in a process that has no other yet.
+# Prints the names on its standard input that cannot be imported. The upper layers import late, so each of their files
+# is imported in a process that has no other yet.
 IMPORT_EACH = """
 import os, traceback
 
@@ -47,11 +47,12 @@ def attempt(name):
         print(name, traceback.format_exc(), flush=True)
 
 names = sys.stdin.read().split()
-in_app = [name for name in names if ".module_utils.app." in name]
+layers = ("entry", "maintenance", "operations", "converge")
+upper = [name for name in names if any(f".module_utils.{layer}." in name for layer in layers)]
 for name in names:
-    if name not in in_app:
+    if name not in upper:
         attempt(name)
-for name in in_app:
+for name in upper:
     child = os.fork()
     if not child:
         attempt(name)
@@ -69,14 +70,14 @@ def test_each_file_imports_with_the_standard_library_alone() -> None:
 
 
 def test_a_failed_import_is_reported() -> None:
-    done = python(IMPORT_EACH, f"{ROOM}.engine.host {ROOM}.engine.missing pytest {ROOM}.app.missing")
+    done = python(IMPORT_EACH, f"{ROOM}.engine.host {ROOM}.engine.missing pytest {ROOM}.entry.missing")
     failed = [line.split(maxsplit=1)[0] for line in done.stdout.splitlines() if "Traceback" in line]
-    assert failed == [f"{ROOM}.engine.missing", "pytest", f"{ROOM}.app.missing"]
+    assert failed == [f"{ROOM}.engine.missing", "pytest", f"{ROOM}.entry.missing"]
 
 
 @pytest.mark.slow
 def test_a_pass_starts_without_the_libraries_that_few_passes_need() -> None:
-    done = python(f"import {ROOM}.app.program.request, {ROOM}.app.passes.section; print(*sys.modules)")
+    done = python(f"import {ROOM}.entry.program.request, {ROOM}.operations.passes.section; print(*sys.modules)")
     assert done.returncode == 0, done.stderr
     assert set(done.stdout.split()) & {"difflib", "http.client", "pathlib", "ssl", "tempfile"} == set()
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres.run import gres_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.run import gres_result
 from tests.unit.fakes.gres_host import DEFAULTS
 
 from .inventory import DRIVER

@@ -14,8 +14,8 @@ from types import SimpleNamespace
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import next_command
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.writers import PLAYBOOKS
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call

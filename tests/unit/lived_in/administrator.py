@@ -13,11 +13,11 @@ from functools import cache
 from importlib import import_module
 from pathlib import Path
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils import app
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import with_capture
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
+from ansible_collections.bettercompute.bcd.plugins import module_utils
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import with_capture
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
@@ -26,23 +26,25 @@ from tests.unit.fakes.params import SECTION_OPTIONS
 from .host import NAME, SECRET
 
 MAX_RUNS = 8
+LOCKING_LAYERS = ("entry", "maintenance", "operations", "converge")
 FROM_INVENTORY = {**SECTION_OPTIONS, "writer": "inventory"}  # as the playbooks converge and plan pass a section
 
 
 @cache
 def import_lock_users():
     """Import each module that takes the host lock, so that `connect` can replace the lock in it."""
-    folder = Path(next(iter(app.__path__)))
-    for path in folder.rglob("*.py"):
+    folder = Path(next(iter(module_utils.__path__)))
+    for path in (path for layer in LOCKING_LAYERS for path in (folder / layer).rglob("*.py")):
         if "host_lock" in path.read_text(encoding="utf-8"):
-            import_module(".".join((app.__name__, *path.relative_to(folder).with_suffix("").parts)))
+            import_module(".".join((module_utils.__name__, *path.relative_to(folder).with_suffix("").parts)))
 
 
 def connect(monkeypatch, host):
     """Make every module work on the in-memory host."""
     monkeypatch.setattr(machine, "open_machine", lambda: host)
     import_lock_users()
-    for module in [module for name, module in sys.modules.items() if name.startswith(app.__name__)]:
+    layers = tuple(f"{module_utils.__name__}.{layer}." for layer in LOCKING_LAYERS)
+    for module in [module for name, module in sys.modules.items() if name.startswith(layers)]:
         if "host_lock" in vars(module):
             monkeypatch.setattr(module, "host_lock", lambda *_arguments, **_options: nullcontext())
 

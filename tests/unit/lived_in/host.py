@@ -13,8 +13,8 @@ import itertools
 import re
 import shlex
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.resume import Resumer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.resume import Resumer
 from tests.gpu import nodes, persistenced
 from tests.gpu.fake import CLIENTS, PROGRAMS, RELEASE
 from tests.gpu.model import Machine

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from functools import partial
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.stability import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.stability import (
     ReadinessTimeouts,
 )
 

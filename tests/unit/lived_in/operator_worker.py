@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """A Kubernetes worker with the host's driver, and the GPU Operator's toolkit, plugin, GFD and dcgm-exporter.
 
-The Operator's files are those of app/run/test_gpu_operator.py. Its toolkit has a config.toml of its own.
+The Operator's files are those of converge/test_gpu_operator.py. Its toolkit has a config.toml of its own.
 """
 
 from __future__ import annotations

@@ -9,9 +9,9 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import REBOOTS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from tests.unit.fakes.kube_host import allowed, modprobe
 from tests.unit.fakes.kube_passes import passed
 from tests.unit.fakes.vfio_host import VfioHost

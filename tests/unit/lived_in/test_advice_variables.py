@@ -10,21 +10,21 @@ import re
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_config import config_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.signed.host_config import config_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import (
     APT_SETTINGS,
     APT_TIMER,
 )
 from ansible_collections.bettercompute.bcd.plugins.modules import host_config
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
-from tests.unit.app.helper import helped
-from tests.unit.app.signed.test_host_config import ConfigHost
+from tests.unit.entry.helper import helped
 from tests.unit.lived_in.administrator import connect, printed
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.sections import TOOLKIT, apply, assert_converged, on
 from tests.unit.lived_in.test_waiting_changes import NEW
+from tests.unit.operations.signed.test_host_config import ConfigHost
 
 pytestmark = [pytest.mark.slow, pytest.mark.sampled]
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import failure_message
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import failure_message
 from tests.gpu.nodes import address
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import start_process

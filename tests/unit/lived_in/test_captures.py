@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.run import capture
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import capture
 from tests.unit.lived_in.sections import driver, mig, toolkit
 
 

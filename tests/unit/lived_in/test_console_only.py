@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify.checks import read_bus
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import failure_message
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify.checks import read_bus
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import failure_message
 from tests.unit.fakes import boot_machines, sick_host
 from tests.unit.fakes.whole_host import WholeHost
 from tests.unit.lived_in.administrator import Administrator

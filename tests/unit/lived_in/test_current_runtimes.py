@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.pause import (
     pause_clients,
     restore_clients,
 )

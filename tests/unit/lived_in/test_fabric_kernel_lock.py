@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.host import FABRIC_MANAGER, SERVICE, LivedInHost
 from tests.unit.lived_in.maintenance import assert_done, snapshot

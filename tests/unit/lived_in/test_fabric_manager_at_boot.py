@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.next_boot import next_boot_facts
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.next_boot import next_boot_facts
 from tests.unit.lived_in.administrator import doctor_result
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.system_update import DRIVER_UPDATES, system_update

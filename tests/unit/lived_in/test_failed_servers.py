@@ -12,10 +12,10 @@ from math import inf
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import compose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import pause_clients
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients import compose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.pause import pause_clients
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.abilities import Abilities
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import read_pause

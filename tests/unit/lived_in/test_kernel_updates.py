@@ -10,9 +10,9 @@ from functools import partial
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from tests.gpu.fake import RELEASE
 from tests.unit.fakes.driver_archives import Deb
 from tests.unit.fakes.fake_host import Killed

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.cdi_specs import static_cdi_specs
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_format import STATE
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.cdi_specs import static_cdi_specs
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide import decision
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.checks.change import (
     mismatch_prevents_device_check,

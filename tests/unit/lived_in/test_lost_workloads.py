@@ -11,9 +11,9 @@ from math import inf
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import find_clients
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.pause import find_clients
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.tenants import end_process, start_guest
 from tests.unit.lived_in.maintenance import assert_done, driver_change, patch

@@ -10,10 +10,10 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.service import reapply
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.families import exposition
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics.history import History
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent.service import reapply
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.metrics.families import exposition
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.metrics.history import History
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kernel.page_pools import SIZE_1G
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.hugepages.boot_arguments import (
     RECORDS,

@@ -10,14 +10,14 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused, StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.pause import (
     find_clients,
     pause_clients,
     restore_clients,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused, StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import PATH, read_pause
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.kube_worker import DAEMON_SETS, PLUGIN

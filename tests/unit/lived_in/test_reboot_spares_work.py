@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import running
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients import running
 from tests.unit.fakes.tenants import start_guest
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.sections import on

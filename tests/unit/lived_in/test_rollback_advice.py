@@ -9,10 +9,10 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.rollback_advice import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.rollback_advice import (
     old_kernel_commands,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.rollback_advice import (
     describe_rollback,

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import doctor_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.plain_lines import format_lines
 from tests.cluster.control_plane import Cluster

@@ -9,11 +9,11 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent.limits import limited_units
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import converge_section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent.limits import limited_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import main as cli
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import converge_section
 from tests.manual import units_of
 from tests.unit.guide.hosts import NewServer
 from tests.unit.lived_in.administrator import Administrator, printed

@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.toolkit_version import require_toolkit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
-from tests.unit.app.maintenance.test_downloads import set_phase
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.toolkit_version import require_toolkit
 from tests.unit.fakes.package_sources import UNREACHABLE
 from tests.unit.lived_in.host import TOOLKIT
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.test_kernel_updates import go_offline
 from tests.unit.lived_in.test_toolkit_version import NEW, OLD, toolkit
+from tests.unit.maintenance.host.test_downloads import set_phase
 from tests.unit.units.nvidia_driver.test_source import MIRROR, StockHost
 
 

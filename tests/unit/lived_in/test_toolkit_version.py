@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.app.run.test_gather import gather_section
+from tests.unit.converge.test_gather import gather_section
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.lived_in.host import NAME, TOOLKIT
 from tests.unit.lived_in.maintenance import assert_done, patch, snapshot

@@ -7,17 +7,17 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.model import Selection
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.pause import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.model import Selection
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.pause import (
     find_clients,
     pause_clients,
     restore_clients,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients.service_status import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients.service_status import (
     having_crashed,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.paused import read_pause
 from tests.unit.lived_in.kube_worker import PLUGIN
 from tests.unit.lived_in.maintenance import PATIENCE

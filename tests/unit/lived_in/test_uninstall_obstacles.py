@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import reset_record
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.slurm_gres import record as gres_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import reset_record
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres import record as gres_record
 from tests.unit.fakes.gres_host import CONF
 from tests.unit.fakes.tenants import Tenants
 from tests.unit.lived_in.uninstallation import uninstall

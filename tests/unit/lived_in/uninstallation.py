@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.uninstall.run import uninstall_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.uninstall.run import uninstall_result
 from tests.unit.fakes.fake_host import remove_tree
 
 GONE = r"/var/lib/bcd-hostconfig|/usr/local/sbin/bcd|/usr/lib/bcd|/etc/bcd/|/run/bcd"

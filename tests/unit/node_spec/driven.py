@@ -12,13 +12,13 @@ from types import SimpleNamespace
 from ansible.module_utils.common.arg_spec import ArgumentSpecValidator
 
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.node_spec import source
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.action import ProgramAction
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.output_schemas import NODE_STATUS
-from tests.unit.app.run.guarded import GuardedHost
+from tests.unit.converge.guarded import GuardedHost
 from tests.unit.fakes.hold_host import uuids
 
 read_inventory = info.inventory

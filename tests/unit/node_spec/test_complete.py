@@ -13,14 +13,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import node as describing
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status as host_status
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import PlanBuilder
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import node as describing
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import status as host_status
 from tests import pki
 from tests.node_spec_proto import STYLES, protojson
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.examples import examples
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import uuids

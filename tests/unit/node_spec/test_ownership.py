@@ -13,7 +13,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import
 from tests import pki
 from tests.compat.control_planes import WrittenFor13, WrittenFor14
 from tests.node_spec_proto import STYLES, protojson
-from tests.unit.app.run.guarded import STATE
+from tests.unit.converge.guarded import STATE
 from tests.unit.node_spec.driven import DrivenHost, wire
 
 UNITS = wire(sysctl="x", k8s_join="x")

@@ -9,10 +9,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.sign_spec import sign_result
-from tests.unit.app.signed.test_sign_spec import PLANE, asked
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.signed.sign_spec import sign_result
 from tests.unit.node_spec.driven import DrivenHost
 from tests.unit.node_spec.test_complete import failed_events
+from tests.unit.operations.signed.test_sign_spec import PLANE, asked
 
 
 @pytest.mark.parametrize("is_bound", [False, True])

@@ -14,8 +14,8 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import summary
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import summary
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import summary
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import summary
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.gpu import tools

@@ -13,7 +13,7 @@ from fnmatch import fnmatchcase
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update.guards import PROTECTED
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.guards import PROTECTED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.kernel_lock import SELECTORS, is_prebuilt
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_choice import kernel_images
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_lineage import installed_packager

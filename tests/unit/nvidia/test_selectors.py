@@ -8,16 +8,16 @@ from __future__ import annotations
 import pytest
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import info_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import info_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_settings.unit import UNIT as SETTINGS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT as VFIO
-from tests.unit.app.helper.helped import DEVICES, ask, stand_in
+from tests.unit.entry.helper.helped import DEVICES, ask, stand_in
 from tests.unit.fakes.gres_host import Node, gres
 from tests.unit.fakes.hold_host import assign, describe, hold_host, uuids
 from tests.unit.fakes.promises import converge_unit

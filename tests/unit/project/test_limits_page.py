@@ -22,7 +22,7 @@ CONSTANTS = {
     "Settings, a spec or a state file": ["limits.MAX_DEPTH", "limits.MAX_VALUES", "limits.MAX_DIGITS"],
     "A NodeSpec, or a spec file for `bcd`": ["formats.spec_file.MAX_SPEC_BYTES"],
     "A sysctl value": ["units.sysctl.settings.MAX_VALUE_LENGTH"],
-    "Settings that tasks have added": ["app.run.merging.MAX_ENTRIES"],
+    "Settings that tasks have added": ["converge.merging.MAX_ENTRIES"],
     "The kernel's command line, with `kernel-arguments`": ["units.kernel_arguments.settings.MAX_LENGTH"],
     "A CPU list": ["formats.cpulist.MAX_CPUS"],
     "`replicas` of a shared GPU": ["units.gpu_sharing.settings.MAX_REPLICAS"],
@@ -31,9 +31,9 @@ CONSTANTS = {
     "A generation, or a number in an assignment": ["holds.assignment.MAX_NUMBER"],
     "`cpus` or `mems` of a hold": ["holds.slices.MAX_CPULIST_LENGTH"],
     "A request to the helper": [
-        "app.helper_client.transport.MAX_REQUEST_BYTES",
-        "app.helper.request.MAX_ENTRIES",
-        "app.helper.request.MAX_NAME_LENGTH",
+        "operations.helper_client.transport.MAX_REQUEST_BYTES",
+        "entry.helper.request.MAX_ENTRIES",
+        "entry.helper.request.MAX_NAME_LENGTH",
     ],
     "A signed spec": [
         "trust.envelope.MAX_BODY_BYTES",
@@ -48,12 +48,12 @@ CONSTANTS = {
     "A label expression": ["fleet.label_expression.MAX_LENGTH", "fleet.label_expression.MAX_NESTING"],
     "A file that a pass reads": ["engine.host.MAX_FILE_BYTES"],
     "An HTTPS response": ["engine.https.LIMIT", "engine.https.MAX_REDIRECTS"],
-    "The helper's clients": ["app.helper.server.BOUNDS.max_processes", "app.helper.server.BOUNDS.connections"],
-    "Events in one result": ["app.run.journal.PAGE_EVENTS", "app.run.journal.PAGE_CHARACTERS"],
-    "Undelivered events": ["app.run.journal.RETAINED_EVENTS", "app.run.journal.RETAINED_CONDITION_EVENTS"],
+    "The helper's clients": ["entry.helper.server.BOUNDS.max_processes", "entry.helper.server.BOUNDS.connections"],
+    "Events in one result": ["converge.journal.PAGE_EVENTS", "converge.journal.PAGE_CHARACTERS"],
+    "Undelivered events": ["converge.journal.RETAINED_EVENTS", "converge.journal.RETAINED_CONDITION_EVENTS"],
     "A condition's message": ["formats.text.MESSAGE_BYTES"],
-    "The agent's recorded repairs": ["app.run.repairs.MAX_REPAIRS"],
-    "The program cache, `/var/cache/bcd-hostconfig`": ["app.program.cache.MAX_ENTRIES"],
+    "The agent's recorded repairs": ["converge.repairs.MAX_REPAIRS"],
+    "The program cache, `/var/cache/bcd-hostconfig`": ["entry.program.cache.MAX_ENTRIES"],
 }
 
 

@@ -15,8 +15,8 @@ import pytest
 import yaml
 from jsonschema import Draft202012Validator
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.parser import parser
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli.parser import parser
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import assignment
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options

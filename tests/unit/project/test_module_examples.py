@@ -13,11 +13,10 @@ import pytest
 import yaml
 from jinja2 import Environment, StrictUndefined
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.signed.host_config import config_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.signed.host_config import config_result
 from tests.cluster.control_plane import Cluster
-from tests.unit.app.helper.helped import CONFIG, stand_in
-from tests.unit.app.signed.test_host_config import ConfigHost
+from tests.unit.entry.helper.helped import CONFIG, stand_in
 from tests.unit.fakes.hold_host import hold_host
 from tests.unit.fakes.huge_host import HugeHost, Node
 from tests.unit.fakes.kube_host import KubeHost
@@ -26,6 +25,7 @@ from tests.unit.fakes.vfio_host import VfioHost
 from tests.unit.fakes.whole_host import CPUS, WholeHost
 from tests.unit.guide.hosts import NewServer
 from tests.unit.lived_in.host import MONITOR, LivedInHost
+from tests.unit.operations.signed.test_host_config import ConfigHost
 
 PREFIX = "bettercompute.bcd."
 JINJA = Environment(undefined=StrictUndefined)

@@ -10,15 +10,15 @@ from datetime import datetime, timezone
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import (
     AVAILABILITY,
     FACTS,
     inventory,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import status
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import holds_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import status
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.pods import OWN_PLUGIN
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document
@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files imp
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests.kubelet.pods import Container, Pod
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import KUBERNETES, add_kubelet, assign, hold_host, part, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.owners import all_gpus, owners_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.owners import all_gpus, owners_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import document, page_history
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report import page as report_page
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page_devices import (

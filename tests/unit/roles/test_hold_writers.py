@@ -9,12 +9,12 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import run_holds
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import run_holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import refuse_lone_passthrough
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
-from tests.unit.app.helper.helped import DEVICES, ask, stand_in
+from tests.unit.entry.helper.helped import DEVICES, ask, stand_in
 from tests.unit.fakes.hold_host import KUBERNETES, VENDOR, add_kubelet, assign, hold_host, record, uuids
 from tests.unit.fakes.slice_host import run_in, slice_folder
 from tests.unit.fakes.tasks import run_task

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.app.helper.helped import stand_in
+from tests.unit.entry.helper.helped import stand_in
 from tests.unit.fakes.tasks import run_task
 from tests.unit.fakes.whole_host import WholeHost
 

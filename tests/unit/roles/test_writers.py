@@ -7,15 +7,15 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.status import status_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.reset.run import RESTORE_LATER
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import scope
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.desired import accepted_config
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.merging import Merge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import failed_outcome
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import scope
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.merging import Merge
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result import failed_outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.reset.run import RESTORE_LATER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
@@ -23,9 +23,9 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.passes imp
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.cluster.control_plane import TOKEN
 from tests.pki import ControlPlane
-from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
-from tests.unit.app.run.test_root_lists import run_agent
-from tests.unit.app.run.test_shared_settings import assert_quiet, play, role, task
+from tests.unit.converge.test_root_lists import run_agent
+from tests.unit.converge.test_shared_settings import assert_quiet, play, role, task
+from tests.unit.entry.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
 from tests.unit.fakes.hold_host import uuids
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.vfio_host import VfioHost

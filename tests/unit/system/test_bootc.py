@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.placeholders import Placeholders
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.rules import reduce_output
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.placeholders import Placeholders
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.rules import reduce_output
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats import toml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.bootc import STATUS, is_updated_by_bootc
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_arguments.unit import UNIT as ARGUMENTS

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import json
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.inventory import Inventory
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.device_plugin.resources import Resources
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify import run as verification
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.device_plugin.inventory import Inventory
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.device_plugin.resources import Resources
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.libvirt_hook import refusals
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import info
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify import run as verification
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
     Record,
     save_record,
@@ -26,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units import reg
 from tests.gpu import cuda
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import hold_host, kube_passes, promises, sick_host
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.gres_host import CONF, Node, gres, offered

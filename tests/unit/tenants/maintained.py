@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from unittest import mock
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.slurm_node import slurm_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.slurm_node import slurm_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.modules import slurm_node
 from tests.unit.maintenance.support.fleet import Fleet, at, change
 from tests.unit.maintenance.support.machine import REBOOT_REASON, Machine, module_params

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.unit_files import unit_files_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.unit_files import unit_files_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
     Record,
     save_record,

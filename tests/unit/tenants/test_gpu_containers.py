@@ -9,10 +9,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result import render
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.redact import redact
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.rollout_record import (
     Record,
     save_record,

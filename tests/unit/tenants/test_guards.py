@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step import Step
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.libvirt_hook import refusals
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.rollout_state import set_state
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.preview import interrupted_services
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants import account
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.services import guard_services
@@ -29,7 +29,7 @@ from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
 from tests.gpu.nodes import address
 from tests.kubelet.pods import Container, Pod
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import hold_host, kube_passes, promises, sick_host, whole_host
 from tests.unit.fakes.container_host import ContainerHost
 from tests.unit.fakes.gres_host import Node, gres, offered, unit_pass

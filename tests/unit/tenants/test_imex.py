@@ -10,7 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout.unit import UNIT as LAYOUT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT as VFIO
 from tests.gpu.model import Process
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.hold_host import hold_host
 from tests.unit.fakes.mig_hosts import A100, host_of
 from tests.unit.fakes.promises import converge_unit

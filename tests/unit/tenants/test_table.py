@@ -20,7 +20,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.account 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import RULES, WORK, Action, Verdict
 from tests.tools.paths import TOP
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import hold_host, sick_host
 from tests.unit.fakes.tenants import STATE
 from tests.unit.tenants import actions

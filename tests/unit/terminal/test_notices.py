@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli.output import format_report
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.holds import run_holds
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import HoldsOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli.output import format_report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import run_holds
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.changes import describe_changes
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.unit.fakes.hold_host import assign, hold_host, uuids

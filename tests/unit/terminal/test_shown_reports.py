@@ -9,9 +9,9 @@ import pytest
 import yaml
 from ansible import context
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge, main
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.metrics import export
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import converge, main
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.metrics import export
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.pass_table import PassReport
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
 from tests.manual import commands, texts

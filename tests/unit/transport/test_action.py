@@ -14,8 +14,8 @@ from ansible import constants
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.protocol import STARTED
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.protocol import STARTED
 from ansible_collections.bettercompute.bcd.plugins.modules import host_section
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.action import ProgramAction, allows_program
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import CAN_RECEIVE
@@ -183,7 +183,7 @@ def test_each_action_has_the_options_of_its_module(name):
 @pytest.mark.parametrize("unit", ORDER)
 def test_each_module_loads_the_unit_that_it_names(unit, monkeypatch):
     loaded = []
-    adapter = importlib.import_module(f"{PLUGINS}.module_utils.app.ansible_module")
+    adapter = importlib.import_module(f"{PLUGINS}.module_utils.entry.ansible_module")
     monkeypatch.setattr(adapter, "run_unit", lambda definition, _options: loaded.append(definition.name))
     importlib.import_module(f"{PLUGINS}.modules.{unit.replace('-', '_')}").main()
     assert loaded == [unit]

@@ -21,7 +21,7 @@ from ansible import constants
 from ansible.errors import AnsibleError
 
 from ansible_collections.bettercompute.bcd.plugins.lookup.program import LookupModule
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.protocol import TEMPORARY_FOLDER
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.protocol import TEMPORARY_FOLDER
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import RECEIVE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import SOURCES, Program, program
 from tests.tools import pythons
@@ -103,7 +103,7 @@ def test_entries_are_sorted_and_uncompressed_with_a_fixed_time_and_mode(zipped: 
 
 def test_the_zip_has_all_of_module_utils_except_the_ansible_adapter(zipped: zipfile.ZipFile, sources: Path) -> None:
     code = {f"bcd/{path.relative_to(sources).as_posix()}" for path in sources.rglob("*.py")}
-    assert set(zipped.namelist()) == code - {"bcd/app/ansible_module.py"} | {"__main__.py"}
+    assert set(zipped.namelist()) == code - {"bcd/entry/ansible_module.py"} | {"__main__.py"}
 
 
 @pytest.mark.slow
@@ -112,7 +112,7 @@ def test_nothing_but_the_standard_library_is_imported(zipped: zipfile.ZipFile) -
     wrong = []
     for name, text in sources_of(zipped).items():
         allowed = sys.stdlib_module_names | ({"cryptography"} if name.startswith("bcd/trust/") else set())
-        allowed |= {"grpc"} if name == "bcd/app/device_plugin/server.py" else set()
+        allowed |= {"grpc"} if name == "bcd/entry/device_plugin/server.py" else set()
         allowed |= {"bcd"} if name == "__main__.py" else set()
         for node in ast.walk(ast.parse(text)):
             names = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
@@ -138,7 +138,7 @@ def test_python_runs_the_zip_without_other_files(made: Program, tmp_path: Path) 
 @pytest.mark.parametrize("python", [sys.executable, *([OLDEST] if OLDEST else [])])
 def test_a_sent_program_compiles_a_module_once_for_its_request_and_its_cache(made, python, tmp_path):
     receive = RECEIVE.replace(f'"{TEMPORARY_FOLDER}"', repr(str(tmp_path)))
-    compile_entry = "from bcd.app.program.cache import _compile; _compile(archive)"  # which it would store as root
+    compile_entry = "from bcd.entry.program.cache import _compile; _compile(archive)"  # which it would store as root
     receive = receive.replace("sys.exit(run_and_store", f"{compile_entry}; sys.exit(run_and_store")
     compressed = zlib.compress(made.data, 1)
     without_request = b"%d\n" % len(compressed) + compressed
@@ -148,7 +148,7 @@ def test_a_sent_program_compiles_a_module_once_for_its_request_and_its_cache(mad
 
     assert done.returncode == 64, done.stderr
     compiled = [path.partition("/bcd/")[2] for path in done.stdout.decode().splitlines()]
-    for path in ("app/program/request.py", "engine/__init__.py", "engine/host.py"):
+    for path in ("entry/program/request.py", "engine/__init__.py", "engine/host.py"):
         assert compiled.count(path) == 1
 
 

@@ -11,7 +11,7 @@ import pytest
 from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section_report import SectionRun, report
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.section_report import SectionRun, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.modules import host_section

@@ -42,7 +42,7 @@ def test_the_options_of_the_unit_modules_need_no_probe_or_plan():
 @pytest.mark.slow
 @pytest.mark.needs_ansible
 def test_running_one_unit_does_not_import_the_registry():
-    imported = imported_unit_files("module_utils.app.ansible_module", "module_utils.units.cpu.unit")
+    imported = imported_unit_files("module_utils.entry.ansible_module", "module_utils.units.cpu.unit")
     assert "registry" not in imported
     assert {name for name in imported if name.endswith(".unit")} == {"cpu.unit"}
 

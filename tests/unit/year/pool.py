@@ -15,8 +15,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.program.request import result_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
 from tests.unit.lived_in.administrator import SECTION_OPTIONS, connect
 from tests.unit.lived_in.control_nodes import run_ansible_on
 from tests.unit.lived_in.playbooks import Site

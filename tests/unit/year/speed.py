@@ -10,11 +10,11 @@ from bisect import bisect_left
 from contextlib import contextmanager
 from functools import cache, partial
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics import info
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import facts, request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import BcdError
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import facts, request
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics import info
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import kubeconfig
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run import keeper
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles import names

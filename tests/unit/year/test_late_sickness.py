@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.health.check import health_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import health_result
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates
 from tests.unit.year.dates import HOUR, start_of
 from tests.unit.year.faults import Xid79, Xid119

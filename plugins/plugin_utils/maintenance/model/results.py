@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from ....module_utils.app.run.summary import CONVERGED
+from ....module_utils.converge.summary import CONVERGED
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ...fleet.gate_names import WAITS
 from ...sentences import sentences

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from enum import Flag, auto
 from typing import Any, NamedTuple
 
-from ....module_utils.app.run.summary import steps_left
+from ....module_utils.converge.summary import steps_left
 from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.maintenance.patch_record import Attempt, PatchRecord

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One method for each request to a host. module_utils/app/maintenance/request.py answers them under the same names."""
+"""One method for each request to a host. module_utils/maintenance/request.py answers them under the same names."""
 
 from __future__ import annotations
 

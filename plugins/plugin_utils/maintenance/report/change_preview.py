@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ....module_utils.app.run.summary import steps_left
+from ....module_utils.converge.summary import steps_left
 from ....module_utils.engine.results import UnitResult
 from ....module_utils.engine.unit_names import HUGEPAGES, KERNEL_MODULES, NVIDIA_DRIVER, in_order
 from ....module_utils.tenants.model import Kind, describe

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from ....module_utils.app.run.summary import reboot_reasons
+from ....module_utils.converge.summary import reboot_reasons
 from ....module_utils.engine.results import UnitResult
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY
 from ....module_utils.system.maintenance import rollout_record as phases

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.section_report import SectionRun, report
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.section_report import SectionRun, report
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant, unreadable
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.decide.occupancy import Occupancy

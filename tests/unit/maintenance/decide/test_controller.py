@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.maintenance_status import read_rollout
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.run.plays import batch_sizes
 from tests.unit.maintenance.support.controller import CONTAINER_PIDS, MACHINE_PIDS, run_ansible_in
 from tests.unit.maintenance.support.fleet import Fleet, at

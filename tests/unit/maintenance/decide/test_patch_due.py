@@ -10,8 +10,8 @@ from datetime import datetime
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.schedule import period_start
 from tests.unit.maintenance.support.fleet import FAILURE, Fleet, Run, at

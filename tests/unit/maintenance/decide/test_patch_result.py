@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.update import patch
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update import patch
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.patch_status import read_patch_status
 from tests.unit.maintenance.support.fleet import Fleet, at
 from tests.unit.maintenance.support.timer import Timer

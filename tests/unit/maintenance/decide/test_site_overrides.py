@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.result import render_unit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result import render_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.model.blocker import Effect
 from tests.unit.fakes.fake_host import FakeHost

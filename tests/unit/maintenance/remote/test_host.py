@@ -8,7 +8,7 @@ from __future__ import annotations
 import ast
 import inspect
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import request
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.maintenance.remote.host import RemoteHost
 
 ANSWERS = [*request.QUERIES.items(), *request.RECORDS.items(), *request.CHANGES.items()]

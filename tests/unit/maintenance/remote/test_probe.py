@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import unverified
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import hold_host, sick_host
 from tests.unit.fakes.tenants import start_container
 from tests.unit.maintenance.support.machine import Machine, module_params

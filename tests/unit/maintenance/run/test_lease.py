@@ -9,8 +9,8 @@ from contextlib import nullcontext
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import request
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import request
 from tests.unit.maintenance.support.machine import Machine, host_side
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.maintenance_status import read_rollout
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.maintenance_status import read_rollout
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import patch_record
 from tests.unit.maintenance.support.faults import FAULTS, fail, kill_after, uncordon
 from tests.unit.maintenance.support.fleet import FAILURE, Fleet, at, change

@@ -18,8 +18,10 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.clients import pause
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session, summary
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import (
     baseline,
     driver_source,
     facts,
@@ -27,11 +29,9 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance 
     restore,
     rollout_state,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.rollback import section as rollback
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session, summary
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.rollback import section as rollback
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.driver import VERSION_FILE
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.clients import pause
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance import (
     paused,
     rollout_record,

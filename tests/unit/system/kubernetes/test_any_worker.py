@@ -9,17 +9,19 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.host_checks import HOST_CHECKS
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.probe import probe_cluster
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import (
-    AVAILABILITY,
-    inventory,
-    kubelet_facts,
-)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.host_checks import (
+    HOST_CHECKS,
+)
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.probe import probe_cluster
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import (
+    AVAILABILITY,
+    inventory,
+    kubelet_facts,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import cordon, health_cordon
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join import unit as k8s_join
 from tests.cluster.control_plane import Cluster

@@ -11,11 +11,14 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.info import AVAILABILITY, inventory
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance import kube_node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import kube_node
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import (
+    AVAILABILITY,
+    inventory,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import health_cordon
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.cordon import (
     HEALTH_RECORD,
@@ -23,7 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
     UNIT,
 )
 from tests.cluster.control_plane import Cluster, Faults, status
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import promises
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.kube_host import KubeHost

@@ -8,11 +8,11 @@ from contextlib import contextmanager, nullcontext
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.slurm_node import slurm_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung, StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.slurm_node import slurm_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.model import SlurmNode, parse_node
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.slurm.probe import (
     Clients,

@@ -9,11 +9,11 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.unit.app.helper import helped
-from tests.unit.app.run.test_root_lists import run_agent
+from tests.unit.converge.test_root_lists import run_agent
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import hold_host
 from tests.unit.fakes.container_host import DAEMON, PACKAGED, RUNTIME, read_toml
 from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_pass_is_quiet

@@ -9,8 +9,10 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.runtimes import check_runtimes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.runtimes import (
+    check_runtimes,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import CONFIG, DAEMON, DEBIAN, OLD, read_toml, silent
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet

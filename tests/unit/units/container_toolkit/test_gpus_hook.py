@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.run import diagnose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify.run import Options, verify
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import diagnose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify.run import Options, verify
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.gpu.model import Machine
 from tests.unit.fakes.container_host import PACKAGED, RUNTIME, ContainerHost

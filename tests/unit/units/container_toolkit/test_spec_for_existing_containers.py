@@ -17,7 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests import captures
 from tests.gpu.model import Machine
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.container_host import REFRESH_ENV, SPEC, ContainerHost
 from tests.unit.fakes.promises import converge_unit, second_pass_is_quiet
 

@@ -9,13 +9,13 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import run_section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.applied import _check_toolkit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.applied import _check_toolkit
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import run_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
-from tests.unit.app.helper import helped
-from tests.unit.app.run.test_root_lists import run_agent
+from tests.unit.converge.test_root_lists import run_agent
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.container_host import PACKAGED, RUNTIME
 from tests.unit.fakes.promises import converge_unit, second_pass_is_quiet
 from tests.unit.units.container_toolkit.docker_hosts import CLOSED, OPEN, create_container, docker_host

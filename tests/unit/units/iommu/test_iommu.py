@@ -18,7 +18,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.probe import read_cpu_vendor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.settings import Settings, check
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.iommu.unit import UNIT
-from tests.unit.app.helper.helped import SECTION, ask, stand_in
+from tests.unit.entry.helper.helped import SECTION, ask, stand_in
 from tests.unit.fakes.boot_machines import LOADERS, machine, next_line, reboot
 from tests.unit.fakes.fake_host import FakeHost
 

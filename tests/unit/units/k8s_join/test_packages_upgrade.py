@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.success import describe_unmet
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.success import describe_unmet
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from tests.unit.fakes import promises
 from tests.unit.fakes.package_sources import KEY, OTHER_KEY, UNREACHABLE, Repository

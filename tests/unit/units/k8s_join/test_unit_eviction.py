@@ -9,20 +9,20 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.agent import service as agent
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import converge
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.cli import main as cli
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.helper_client import client as through_helper
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import section_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.unit_module import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent import service as agent
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import converge
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import main as cli
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.helper_client import client as through_helper
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import section_result
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.unit_module import module_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import KUBELET_CONF
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.k8s_join import unit as k8s_join
 from tests.cluster.control_plane import Cluster
 from tests.cluster.worker import CERTIFICATE
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes import promises
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, passed, waits

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.section import run_section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import run_section
 from tests.cluster.control_plane import TOKEN, Cluster
-from tests.unit.app.helper import helped
-from tests.unit.app.run.test_root_lists import run_agent
+from tests.unit.converge.test_root_lists import run_agent
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.kube_passes import NODE, REFERENCE
 

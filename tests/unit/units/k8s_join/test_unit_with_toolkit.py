@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes import section
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.option_records import from_params
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import from_params
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import section
 from tests.cluster.control_plane import TOKEN, Cluster
 from tests.gpu.model import Machine
 from tests.unit.fakes.kube_host import KubeHost

@@ -9,13 +9,13 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.reapply import reapply
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.passes.single_unit import unit_result
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.options import SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.reapply import reapply
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
-from tests.unit.app.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
-from tests.unit.app.run.test_root_lists import run_agent
+from tests.unit.converge.test_root_lists import run_agent
+from tests.unit.entry.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
 from tests.unit.fakes.boot_machines import machine, next_line, reboot
 
 NAME, DROP_IN = "kernel-arguments", "/etc/default/grub.d/90-bcd-kernel-arguments.cfg"

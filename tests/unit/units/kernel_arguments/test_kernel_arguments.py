@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_arguments.unit import UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import normalize_settings
 from tests.unit.fakes import boot_machines, promises

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.unit.app.helper.helped import CONFIG, UNIT, ask, stand_in
-from tests.unit.app.run.test_shared_settings import STATE, assert_quiet, role, task
+from tests.unit.converge.test_shared_settings import STATE, assert_quiet, role, task
+from tests.unit.entry.helper.helped import CONFIG, UNIT, ask, stand_in
 from tests.unit.fakes.boot_machines import machine, next_line
 
 NAME = "kernel-arguments"

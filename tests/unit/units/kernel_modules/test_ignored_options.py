@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry

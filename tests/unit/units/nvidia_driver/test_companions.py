@@ -9,9 +9,9 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import require_source
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import require_source
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, reasons, running, shown

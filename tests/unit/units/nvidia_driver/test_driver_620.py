@@ -9,20 +9,19 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor import upgrades
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import (
     require_source,
     require_target,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor import upgrades
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.preview import interrupted_services
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.unattended import Upgrader
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.gather import gather
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.unit import UNIT as FABRIC_UNIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
-from tests.unit.app.maintenance.test_downloads import downloads, prepare
 from tests.unit.fakes import promises
 from tests.unit.fakes.deb_apt import Apt
 from tests.unit.fakes.driver_620 import (
@@ -39,6 +38,7 @@ from tests.unit.fakes.driver_620 import (
 from tests.unit.fakes.driver_archives import DGX_OS_7, R580
 from tests.unit.fakes.driver_hosts import converge_driver, reasons
 from tests.unit.fakes.fake_host import Killed
+from tests.unit.maintenance.host.test_downloads import downloads, prepare
 from tests.unit.units.nvidia_driver.test_successors import converge, refusal
 from tests.updates import update_driver
 

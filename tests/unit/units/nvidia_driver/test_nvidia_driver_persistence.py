@@ -10,15 +10,15 @@ from functools import cache
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run import gather, summary
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import gather, summary
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted_host import PredictedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.gpu.model import Fault
 from tests.gpu.persistenced import DEBIAN, UBUNTU
-from tests.unit.app.helper import helped
+from tests.unit.entry.helper import helped
 from tests.unit.fakes.promises import (
     a_kill_loses_nothing,
     check_is_truthful,

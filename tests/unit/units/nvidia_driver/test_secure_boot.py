@@ -13,12 +13,12 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.doctor.probe import probe_gpus
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.redact import redact
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.signed_modules import signature_problem
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.probe import probe_gpus
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_hosts import NEWER, OLD, bare, converge_driver, reasons, running

@@ -12,13 +12,13 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.maintenance.driver_source import (
-    require_source,
-    require_target,
-)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import (
+    require_source,
+    require_target,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
 from tests.unit.fakes.deb_apt import Apt

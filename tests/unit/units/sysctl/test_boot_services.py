@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.redact import redact
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kernel.parameters import find_overrides
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.plan import FILE
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT

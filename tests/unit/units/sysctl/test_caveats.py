@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.redact import redact
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.capture.tape import TapeHost
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.redact import redact
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.tape import TapeHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.kernel_modules.unit import UNIT as MODULES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.late_modules import probe_late_modules
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.settings import check

@@ -11,16 +11,16 @@ from contextlib import suppress
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.labels import discover_labels
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.diagnostics.verify.run import Options, verify
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.libvirt_hook import refusals
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.order import reconcile_units
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.summary import UnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.order import reconcile_units
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.summary import UnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import in_order
+from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.libvirt_hook import refusals
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import assess
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import EXIT_START_REFUSED
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.labels import discover_labels
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify.run import Options, verify
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
 from tests.unit.fakes import hold_host, promises

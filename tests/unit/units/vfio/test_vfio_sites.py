@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.app.run.gather import choose, propose
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.gather import choose, propose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT
 from tests.unit.fakes.promises import a_kill_loses_nothing, check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.fakes.vfio_host import BUS, VfioHost

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from .....module_utils.app.run.summary import PROGRESSING, message_of
+from .....module_utils.converge.summary import PROGRESSING, message_of
 from .....module_utils.engine.results import UnitResult
 from .....module_utils.engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS
 from .....module_utils.nvidia.driver import OPEN

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from .....module_utils.app.run.summary import message_of, steps_left, waits_for
+from .....module_utils.converge.summary import message_of, steps_left, waits_for
 from .....module_utils.engine.codes import DRIVER_PROBLEMS, WaitReason
 from .....module_utils.engine.results import SectionResult, UnitResult
 from .....module_utils.engine.unit_names import (

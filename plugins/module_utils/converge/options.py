@@ -1,0 +1,177 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""The options of a run, each declared once. option_records.py derives everything else from these records."""
+
+# Python 3.9 evaluates the records' annotations, and has no `X | None`.
+# ruff: noqa: UP045
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from enum import Enum
+from typing import Annotated, Any, Literal, NamedTuple, Optional
+
+from ..engine.secret import RunContext
+from .option_records import Option
+
+Limit = Literal["none", "service", "gpu"]
+FailOn = Literal["terminal", "failed", "progressing", "never"]
+Writer = Literal["spec", "fleet", "inventory", "task", "shared"]  # see writers.py
+Entries = Optional[Sequence[Mapping[str, Any]]]
+
+ANY_DISRUPTION: Limit = "gpu"
+WITHOUT_SPEC = ("expected", "overrides")  # the values of node_spec for a run that lacks the site's complete specs
+KEPT = Option(kept=True)
+
+WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
+ASSIGNMENT: dict[str, dict[str, Any]] = {
+    "allocation_id": {"type": "str", "required": True},
+    "reservation_id": {"type": "str"},
+    "binding": {"type": "str", "required": True},
+    "devices": {
+        "type": "list",
+        "elements": "dict",
+        "required": True,
+        "options": {
+            "id": {"type": "str", "required": True},
+            "device_class": {"type": "str"},
+        },
+    },
+    "limits": {
+        "type": "dict",
+        "options": {
+            "cpus": {"type": "str"},
+            "mems": {"type": "str"},
+            "cpu_millis": {"type": "int"},
+            "memory_bytes": {"type": "int"},
+            "hugepages_2mi": {"type": "int"},
+            "hugepages_1gi": {"type": "int"},
+        },
+    },
+    "env": {"type": "list", "elements": "str", "no_log": True},
+    "instance_id": {"type": "str"},
+}
+# With state: absent, an allocation_id is enough. The pass demands the rest otherwise.
+HOLD = {**ASSIGNMENT, **{key: {**ASSIGNMENT[key], "required": False} for key in ("binding", "devices")}}
+REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
+PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}, "waits": {"type": "bool"}}
+PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}
+INSTANCE = {"id": {"type": "str", "required": True}, "memory_bytes": {"type": "int"}, "hugepages": {"type": "bool"}}
+
+
+class Origin(Enum):
+    """The source of a run's input. Only code on the host sets it: it is no option of a module or a request."""
+
+    OPERATOR = "operator"  # new input, from a module, a helper request or a spec file
+    HELPER = "helper"  # new assignments from an account without root, which must not be able to fill the disk
+    AGENT = "agent"  # the last accepted input, also where `status` or the CLI use it as the agent would
+    ROLLOUT = "rollout"  # accepted input that a reboot completes or a rollback restores
+
+    @property
+    def is_replay(self) -> bool:
+        """Whether the host has accepted the input before, so that it is not checked for its age or remembered."""
+        return self in (Origin.AGENT, Origin.ROLLOUT)
+
+
+class SectionOptions(NamedTuple):
+    """The options of host_section and host_plan, which document them."""
+
+    units: Optional[Mapping[str, Any]] = None
+    wire_units: Annotated[Entries, Option(spec={"options": WIRE_UNIT})] = None
+    known: Optional[Sequence[str]] = None
+    generation: Annotated[Optional[int], KEPT] = None
+    allow_older_generation: bool = False
+    max_disruption: Annotated[Limit, KEPT] = ANY_DISRUPTION
+    signed_spec: Optional[Mapping[str, Any]] = None
+    force_leave: bool = False
+    ignore_rollout: bool = False
+    keep_units: Optional[bool] = None
+    spare_driver: Annotated[Optional[bool], Option(kept=True, sparse=True)] = None
+    target: Annotated[Literal["host", "image"], Option(local=True)] = "host"
+    secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
+    node_id: Annotated[Optional[str], KEPT] = None
+    site: Annotated[Optional[str], KEPT] = None
+    only: Optional[Sequence[str]] = None
+    if_converged: Optional[Literal["mig-layout"]] = None
+    fail_on: Optional[FailOn] = None
+    fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
+    label: Optional[str] = None
+    complete: bool = False
+    node_spec: Optional[Literal["given", "expected", "overrides"]] = None
+    take_over: bool = False
+    writer: Optional[Literal["fleet", "inventory"]] = None
+    overridden_units: Optional[Mapping[str, Any]] = None
+    planned_releases: Optional[Sequence[str]] = None
+    origin: Origin = Origin.OPERATOR
+
+    @property
+    def is_spec(self) -> bool:
+        """Whether the units come from a NodeSpec, signed or not."""
+        return self.complete or self.signed_spec is not None or self.node_spec == "given"
+
+    @property
+    def spares_driver(self) -> bool:
+        """Whether a driver that is in use stays. The specification has a NodeSpec install the packages regardless."""
+        return not self.is_spec if self.spare_driver is None else self.spare_driver
+
+    @property
+    def has_section(self) -> bool:
+        """Whether any option gives a section, even an empty one."""
+        return any(source is not None for source in (self.units, self.wire_units, self.signed_spec))
+
+    @property
+    def needs_control_plane(self) -> bool:
+        """Whether the run asks for nothing but a control plane's accepted units. Other hosts decline it."""
+        return self.node_spec == "expected" and not self.has_section
+
+
+class HoldsOptions(NamedTuple):
+    """The options of cdi_holds, which documents them."""
+
+    assignments: Annotated[Entries, Option(kept=True, spec={"options": HOLD})] = None
+    generation: Annotated[Optional[int], KEPT] = None
+    allow_older_generation: bool = False
+    passthrough: Annotated[Entries, Option(kept=True, spec={"options": PASSTHROUGH, "no_log": False})] = None
+    instances: Annotated[Entries, Option(kept=True, spec={"options": INSTANCE})] = None
+    max_cdi_version: Annotated[Optional[str], KEPT] = None
+    slot_count: Annotated[Optional[int], KEPT] = None
+    acknowledge: Optional[Sequence[str]] = None
+    signing_key: Annotated[Optional[str], Option(kept=True, spec={"no_log": False})] = None
+    node_id: Annotated[Optional[str], KEPT] = None
+    max_disruption: Limit = ANY_DISRUPTION
+    signed_spec: Optional[Mapping[str, Any]] = None
+    ignore_rollout: bool = False
+    fail_on: Optional[FailOn] = None
+    complete: Annotated[bool, Option(kept=True, sparse=True)] = False
+    rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
+    node_spec: Optional[Literal["given", "expected", "acknowledgement"]] = None
+    take_over: bool = False
+    planned_changes: Annotated[Entries, Option(spec={"options": PLANNED_CHANGE})] = None
+    describe_node: Annotated[bool, Option(local=True)] = False
+    describe_units: Annotated[bool, Option(local=True)] = True
+    state: Literal["present", "absent"] = "present"
+    exclusive: bool = False
+    writer: Optional[Literal["inventory", "task"]] = None  # the role always sets it
+    origin: Origin = Origin.OPERATOR
+
+    @property
+    def is_spec(self) -> bool:
+        """Whether the assignments come from a NodeSpec, signed or not."""
+        return self.complete or self.signed_spec is not None or self.node_spec in ("given", "acknowledgement")
+
+
+class SingleUnitRequest(NamedTuple):
+    """A request for one unit. `settings` is None to remove it, and may be {} beside a signed spec.
+
+    The settings are added to those that are managed already, or with `remove` removed from them. If `exclusive` is
+    true they replace those, and if it is false, sections that replace the units' settings spare them.
+    """
+
+    settings: Optional[Mapping[str, Any]] = None
+    signed_spec: Optional[Mapping[str, Any]] = None
+    max_disruption: Limit = ANY_DISRUPTION
+    given: Annotated[RunContext, Option(local=True)] = RunContext()
+    exclusive: Optional[bool] = None
+    remove: bool = False
+    spare_driver: Optional[bool] = None

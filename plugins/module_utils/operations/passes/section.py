@@ -1,0 +1,193 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A pass over a host's section with the features around it, for the modules host_section and host_plan."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from ...converge.finished import HOST, Pass
+from ...converge.guard import may_have_control_plane
+from ...converge.option_records import from_params
+from ...converge.options import HoldsOptions, SectionOptions
+from ...converge.order import Catalog
+from ...converge.result import with_warnings
+from ...converge.section import finish, normalized, reconcile_section, with_repairs
+from ...converge.section_report import SectionRun, report
+from ...converge.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
+from ...converge.success import describe_unmet, judges_waits
+from ...engine import host as machine
+from ...engine.host import Host
+from ...engine.lease import read_lease
+from ...engine.predicted_host import PredictedHost
+from ...engine.state_files import StateFiles
+from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
+from ...errors import BcdError, Refused, StaleGeneration
+from ...trust.config import HEALTH_TABLE
+from ...units import registry
+from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
+from .in_the_way import with_work_in_the_way
+from .intended import record_new_devices
+from .next_boot import boot_conditions, postpone_reboot
+from .sparing import sparing_driver
+from .undone import undone_warnings, with_others_restored
+
+NOT_VERIFIED = (
+    "A reboot or reset has not verified this host, so it may still be out of service. The status playbook prints the "
+    "command that finishes it."
+)
+
+
+def section_result(params: Mapping[str, Any], check_mode: bool, plans: bool = False) -> dict[str, Any]:
+    """Return the result of host_section, or with `plans` of host_plan, for the module's parameters."""
+    return run_section(from_params(SectionOptions, params), check_mode, plans)
+
+
+def run_section(
+    options: SectionOptions, check_mode: bool, plans: bool = False, catalog: Catalog | None = None
+) -> dict[str, Any]:
+    """Run a pass and return its result. In check mode, or with `plans`, the pass is only predicted."""
+    if options.target == "image":
+        from .image import image_section_result
+
+        return image_section_result(options, catalog or registry.unit, check_mode, plans)
+    predicted = plans or check_mode
+    unmet = ""
+    try:
+        options = normalized(options)
+        if needs_helper():
+            from ..helper_client.client import section_by_helper
+
+            return section_by_helper(options, check_mode, plans)
+        with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
+            if predicted and options.planned_releases:
+                _predict_releases(options.planned_releases, host, records)
+            finished = with_repairs(converge_section(options, host, records, catalog), options, host)
+            finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
+            if judges_waits(options) and not predicted:
+                unmet = describe_unmet(finished.outcomes, records, finished.only)
+            if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
+                finished = _with_health(finished, host, records)
+            finished = _with_maintenance(finished, options, host, predicted, plans)
+    except BcdError as error:
+        host = PredictedHost(machine.open_machine())
+        finished = finish((), error, options, host, StateFiles(host))
+        finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
+    return _publish(finished, options, host, check_mode, plans, unmet)
+
+
+def _predict_releases(allocations: Sequence[str], host: Host, records: StateFiles) -> None:
+    """Release holds on the predicted host, as `converge` does before it tries a busy unit again."""
+    from ...converge.holds import converge_holds  # not for a converged pass
+
+    leaving = [{"allocation_id": name} for name in allocations]
+    converge_holds(HoldsOptions(assignments=leaving, state="absent"), host, records)
+
+
+def _publish(
+    finished: SectionRun, options: SectionOptions, host: Host, check_mode: bool, plans: bool, unmet: str
+) -> dict[str, Any]:
+    """Return the result of a finished pass, and export the metrics of a real one."""
+    predicted = plans or check_mode
+    result = report(
+        finished,
+        options.fail_on,
+        finished.only,
+        may_change=check_mode or not plans,
+        for_secrets=options.fail_on_secrets and not predicted,
+        unmet=unmet,
+    )
+    if "msg" in result and not (finished.error or any(outcome.is_busy for outcome in finished.outcomes)):
+        from ...system.builder import with_image_hint
+
+        result["msg"] = with_image_hint(result["msg"], host)
+    warnings = list(finished.warnings)
+    is_late = options.is_spec and isinstance(finished.error, StaleGeneration)  # no fault of the host
+    if not (predicted or finished.declined or is_late):
+        warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)
+    return with_warnings(result, warnings)
+
+
+def converge_section(
+    options: SectionOptions, host: Host, records: StateFiles, catalog: Catalog | None = None
+) -> SectionRun:
+    """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
+    units = with_slurm(catalog or registry.unit)
+    try:
+        refuse_unbooted_image(host)
+        if may_have_control_plane(options, records):
+            from ...converge.spec_fallback import with_accepted_units
+
+            options = with_accepted_units(options, host, records)
+        if options.spares_driver:
+            units = sparing_driver(units)
+        with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
+            finished = reconcile_section(options, gated, host, records)
+    except BcdError as error:
+        return finish((), error, options._replace(generation=None), host, records)
+    boot = None if finished.error else boot_conditions(host)
+    if boot:
+        outcomes = tuple(map(postpone_reboot, finished.outcomes))
+        finished = finished._replace(outcomes=outcomes, conditions=boot, warnings=(*finished.warnings, boot[0].message))
+    reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
+    if finished.error is None and (journal := condition_journal(host, records)):
+        warnings = journal.observe_units(reconciled, is_whole=finished.only is None, boot=boot)
+        finished = finished._replace(warnings=(*finished.warnings, *warnings))
+    restored = with_others_restored(reconciled, finished.kept, host, records, options.ignore_rollout)
+    by_unit = {outcome.unit: outcome for outcome in (*finished.outcomes, *restored)}
+    finished = finished._replace(outcomes=tuple(by_unit.values()))
+    undone = undone_warnings(reconciled, finished.kept, host, records, options.ignore_rollout)
+    unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
+    exposed = protect_holds(host, records)
+    warnings = [*finished.warnings, *undone, *unrecorded, *exposed]
+    finished = finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
+    if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
+        return finished
+    from ..diagnostics.info import inventory
+
+    unusable = refresh_holds(finished.outcomes, host, records)
+    return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
+
+
+def _with_maintenance(
+    finished: SectionRun, options: SectionOptions, host: Host, predicted: bool, plans: bool
+) -> SectionRun:
+    """Add the status of the host's maintenance. A plan that ignores the rollout gets the superseded units instead."""
+    if not options.ignore_rollout and (predicted or _is_in_maintenance(host)):
+        return _with_rollout(finished, host, plans)
+    if plans and options.ignore_rollout and not finished.error:
+        from .superseded import superseded_units
+
+        return finished._replace(superseded=superseded_units(finished.settings, host))
+    return finished
+
+
+def _is_in_maintenance(host: Host) -> bool:
+    """Return whether the host is marked, or an ended run has left it unverified. The pass has read the mark already."""
+    if host.read(ROLLOUT_PLAN) is not None:
+        return True
+    return host.exists(UNVERIFIED_RECORD) and read_lease(host) is None
+
+
+def _with_rollout(finished: SectionRun, host: Host, plans: bool) -> SectionRun:
+    """A missing verification alone does not fail a converge. A plan has it, because the report is made of plans."""
+    from ...converge.maintenance_status import rollout_status
+    from ...system.maintenance.rollout_status import UNVERIFIED
+
+    status = rollout_status(host)
+    if status and status["phase"] == UNVERIFIED and not plans and host.read(ROLLOUT_PLAN) is None:
+        return finished._replace(warnings=(*finished.warnings, NOT_VERIFIED))
+    return finished._replace(rollout=status)
+
+
+def _with_health(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:
+    """Add the health check of a host that is monitored, or that an earlier check may have cordoned."""
+    if not may_use(host, HEALTH_TABLE, (HEALTH_RECORD, HEALTH_CORDON, QUARANTINE)):
+        return finished
+    from ..health.check import check_in_pass
+    from ..health.text import health_warnings
+
+    health = check_in_pass(host, records)
+    return finished._replace(health=health, warnings=(*finished.warnings, *health_warnings(health)))

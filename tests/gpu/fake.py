@@ -14,7 +14,7 @@ import re
 import shlex
 from collections.abc import Mapping
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.holds_boot import restore_at_boot
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.devices.holds_boot import restore_at_boot
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Hung
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot

@@ -21,7 +21,7 @@ from ..system.builder import CHROOT, is_chroot_with_kernel_access
 from ..trust.config import require_managed_host, wants_condition_events
 
 if TYPE_CHECKING:
-    from .conditions import ConditionJournal
+    from .node_spec.conditions import ConditionJournal
 
 NO_ROOT = (
     "node-unprivileged: This account is not root, and bcd helper is not running. Set become: true, or enroll the "
@@ -83,7 +83,7 @@ def condition_journal(host: machine.Host, records: StateFiles) -> ConditionJourn
     """Return the journal for the conditions that a pass observes, or None in check mode and if it is turned off."""
     if host.predicted or not wants_condition_events(host):
         return None
-    from .conditions import ConditionJournal  # like a unit, only on a host that uses it
+    from .node_spec.conditions import ConditionJournal  # like a unit, only on a host that uses it
 
     return ConditionJournal(host, records)
 

@@ -8,7 +8,7 @@ the state file marks its bind or release as finished, so a killed pass loses non
 release or failure, and it is never rewritten with a different body.
 
 After the pass, the caller signs the unsigned events and stores each signature with its event, so an event that is
-sent twice has the same bytes. `converge.journal` then applies the retention and returns one page of events.
+sent twice has the same bytes. `converge.node_spec.journal` then applies the retention and returns one page of events.
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ..converge.node_spec.spec_fallback import with_accepted_units
 from ..converge.options import SectionOptions
-from ..converge.spec_fallback import with_accepted_units
 from ..engine.host import Host
 from ..engine.state_files import StateFiles
 from ..system.maintenance.rollout_plan import read_mark

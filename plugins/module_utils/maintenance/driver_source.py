@@ -20,14 +20,14 @@ from ..engine.reconcile import Goal, converge
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ..errors import StepFailed
-from ..nvidia.companions import COMPANIONS, FABRIC, LIBRARIES
 from ..nvidia.driver import OPEN
-from ..nvidia.kernel_lock import uses_dkms
-from ..nvidia.module_builds import module_drivers
-from ..nvidia.package_choice import Choice, candidate_names, choose, kernel_images
-from ..nvidia.package_lineage import continuing_sets
-from ..nvidia.package_names import PackageSet, driver_globs
-from ..nvidia.repositories import find_driver_source_off
+from ..nvidia.packages.choice import Choice, candidate_names, choose, kernel_images
+from ..nvidia.packages.companions import COMPANIONS, FABRIC, LIBRARIES
+from ..nvidia.packages.kernel_lock import uses_dkms
+from ..nvidia.packages.lineage import continuing_sets
+from ..nvidia.packages.module_builds import module_drivers
+from ..nvidia.packages.names import PackageSet, driver_globs
+from ..nvidia.packages.repositories import find_driver_source_off
 from ..nvidia.signed_modules import dkms_key_steps
 from ..system.distribution import distribution
 from ..system.kernel.modules import running_release

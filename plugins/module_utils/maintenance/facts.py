@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ..converge import reset_record
-from ..converge.desired import accepted_config, unit_names
+from ..converge.node_spec.desired import accepted_config, unit_names
 from ..engine.host import Host
 from ..engine.predicted_host import PredictedHost
 from ..engine.state_files import StateFiles
@@ -20,8 +20,8 @@ from ..nvidia import gpu_operator
 from ..nvidia.clients import MIG_MANAGER_LABEL
 from ..nvidia.driver import driver_gpus
 from ..nvidia.gpu_users import mig_nodes
+from ..nvidia.packages.waiting_kernel import waiting_kernel
 from ..nvidia.site_commands import find_tuning_files
-from ..nvidia.waiting_kernel import waiting_kernel
 from ..operations.clients.addresses import find_proxies
 from ..operations.clients.bystanders import find_running
 from ..operations.clients.declarations import Declarations

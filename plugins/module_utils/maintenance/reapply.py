@@ -10,7 +10,7 @@ from typing import Any
 
 from ..converge import summary
 from ..converge.accepted_input import is_stricter
-from ..converge.desired import accepted_config, unit_names
+from ..converge.node_spec.desired import accepted_config, unit_names
 from ..converge.options import Limit, Origin
 from ..converge.result import error_result, render_unit
 from ..converge.session import open_host

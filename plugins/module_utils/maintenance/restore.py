@@ -10,8 +10,8 @@ from typing import Any
 
 from ..converge.accepted_input import agent_limit, is_refused
 from ..converge.applied import plan_applied, reconcile_applied
-from ..converge.desired import accepted_config
-from ..converge.gate import verify_spec
+from ..converge.node_spec.desired import accepted_config
+from ..converge.node_spec.gate import verify_spec
 from ..converge.options import Limit, Origin
 from ..converge.result import render_unit
 from ..converge.session import condition_journal, open_host

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ..converge.gate import verify_spec
+from ..converge.node_spec.gate import verify_spec
 from ..converge.options import Origin
 from ..converge.result import error_result, with_warnings
 from ..converge.root_lists import source_refusal

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from ..engine.host import Host
 from ..nvidia.blockers import ResetBlockers, read_reset_blockers
-from ..nvidia.companions import IMEX
 from ..nvidia.gpu import Gpu
+from ..nvidia.packages.companions import IMEX
 from ..system.packages.locks import IMEX_SERVICE
 from ..system.systemd.probe import probe_service
 from .account import read_tenants

@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ...module_utils.converge.agreement import without_nulls
+from ...module_utils.converge.node_spec.agreement import without_nulls
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys, to_int
 from ...module_utils.formats.spec_file import MAX_SPEC_BYTES, TOO_LARGE, parse_spec_file

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.openpgp import read_keys
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import repositories as vendor
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages import repositories as vendor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import upstream, version_key
 from tests.gpu import persistenced
 from tests.gpu.fake import PROGRAMS

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Kernels whose packages have unusual names, on real apt. tests/unit/nvidia/test_kernel_names.py has more."""
+"""Kernels whose packages have unusual names, on real apt. tests/unit/nvidia/packages/test_kernel_names.py has more."""
 
 from __future__ import annotations
 

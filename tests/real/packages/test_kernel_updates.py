@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.patch import read_updates
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.advice import describe_module
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.waiting_kernel import INDEX_FOLDERS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.waiting_kernel import INDEX_FOLDERS
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.boot_repair import repair_at_boot
 from tests.real.packages import test_stock_images

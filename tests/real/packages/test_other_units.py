@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import PlanBuilder, Unit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import TOOLKIT
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.names import TOOLKIT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes.model import Settings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.probe import probe_packages
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit import (

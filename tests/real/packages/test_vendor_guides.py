@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import repositories as vendor
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages import repositories as vendor
 from tests.real.packages.mirror import MANAGED_FILES
 from tests.real.packages.stock_host import ImageManager, StockHost, trust_test_key
 from tests.real.packages.test_kernel_updates import converge_all

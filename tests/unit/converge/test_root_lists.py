@@ -23,7 +23,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.config import OUTPUT as SPEC
-from tests.unit.converge.test_holds import PEM
+from tests.unit.converge.devices.test_holds import PEM
 from tests.unit.entry.helper.helped import CONFIG, DEVICES, SECTION, UNIT, ask, stand_in
 from tests.unit.entry.helper.test_sources import DRIVER, allow
 from tests.unit.fakes.hold_host import assign, hold_host, uuids

@@ -9,7 +9,7 @@ import re
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent.limits import limited_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli import main as cli

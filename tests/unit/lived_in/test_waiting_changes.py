@@ -12,7 +12,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli.converge import Results
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import rollout_state
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import PIN
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.names import PIN
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing import plan as sharing_plan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import packages as driver_packages
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import remedy_of

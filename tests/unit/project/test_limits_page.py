@@ -49,8 +49,11 @@ CONSTANTS = {
     "A file that a pass reads": ["engine.host.MAX_FILE_BYTES"],
     "An HTTPS response": ["engine.https.LIMIT", "engine.https.MAX_REDIRECTS"],
     "The helper's clients": ["entry.helper.server.BOUNDS.max_processes", "entry.helper.server.BOUNDS.connections"],
-    "Events in one result": ["converge.journal.PAGE_EVENTS", "converge.journal.PAGE_CHARACTERS"],
-    "Undelivered events": ["converge.journal.RETAINED_EVENTS", "converge.journal.RETAINED_CONDITION_EVENTS"],
+    "Events in one result": ["converge.node_spec.journal.PAGE_EVENTS", "converge.node_spec.journal.PAGE_CHARACTERS"],
+    "Undelivered events": [
+        "converge.node_spec.journal.RETAINED_EVENTS",
+        "converge.node_spec.journal.RETAINED_CONDITION_EVENTS",
+    ],
     "A condition's message": ["formats.text.MESSAGE_BYTES"],
     "The agent's recorded repairs": ["converge.repairs.MAX_REPAIRS"],
     "The program cache, `/var/cache/bcd-hostconfig`": ["entry.program.cache.MAX_ENTRIES"],

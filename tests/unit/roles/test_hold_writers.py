@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import run_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import refuse_lone_passthrough

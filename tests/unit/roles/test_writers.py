@@ -8,8 +8,8 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import scope
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.merging import Merge
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result import failed_outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_lineage import stem_of
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import COMPONENTS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.lineage import stem_of
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.names import COMPONENTS
 from tests.sim import containers, packages, repositories
 from tests.sim import machine as files
 from tests.sim.gpu_profiles import PROFILES

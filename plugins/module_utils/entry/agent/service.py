@@ -16,10 +16,10 @@ from signal import SIGTERM, signal
 from typing import Any, NamedTuple, cast
 
 from ...converge import join_token, summary
-from ...converge.desired import accepted_config
+from ...converge.devices.all_holds import converge_holds, report, with_signed_options
 from ...converge.exit_status import CONVERGED, FAILED, PROGRESSING
 from ...converge.finished import HOST, Pass
-from ...converge.holds import converge_holds, report, with_signed_options
+from ...converge.node_spec.desired import accepted_config
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.repairs import AGENT, Repair, record_pass
 from ...converge.result import as_valid_utf8, render_unit

@@ -9,8 +9,9 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
-from ...converge import holds, section
-from ...converge.desired import Sections, accepted_config, from_spec
+from ...converge import all_units
+from ...converge.devices import all_holds
+from ...converge.node_spec.desired import Sections, accepted_config, from_spec
 from ...converge.result import with_warnings
 from ...converge.section_report import report
 from ...engine import host as machine
@@ -91,12 +92,12 @@ def _examine(host: Host, spec: Mapping[str, Any] | None) -> dict[str, Any]:
         return accepted_config(host) if spec is None else from_spec(spec)
 
     def plan_units(seen: Host) -> Any:
-        options = (given := wanted().host) and section.normalized(given)
+        options = (given := wanted().host) and all_units.normalized(given)
         return options and report(converge_section(options, seen, StateFiles(seen)), "never")
 
     def plan_holds(seen: Host) -> Any:
-        options = (given := wanted().devices) and holds.with_signed_options(holds.normalized(given), seen)
-        return options and holds.report(holds.converge_holds(options, seen, StateFiles(seen), True))
+        options = (given := wanted().devices) and all_holds.with_signed_options(all_holds.normalized(given), seen)
+        return options and all_holds.report(all_holds.converge_holds(options, seen, StateFiles(seen), True))
 
     parts: dict[str, Callable[[Host], Any]]
     parts = {"doctor": diagnose, "health": check_host, "host": plan_units, "devices": plan_holds}

@@ -9,8 +9,8 @@ import argparse
 from collections.abc import Mapping
 from typing import Any
 
-from ...converge.desired import from_spec
 from ...converge.exit_status import CONVERGED, FAILED, UsageError
+from ...converge.node_spec.desired import from_spec
 from ...engine import host as machine
 from ...errors import BcdError, Refused
 from ...operations.diagnostics.doctor.run import doctor_text

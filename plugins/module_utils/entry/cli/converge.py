@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 from ...converge import join_token
-from ...converge.desired import Sections, accepted_config, from_signed_spec, from_spec
 from ...converge.exit_status import CONVERGED, FAILED, PROGRESSING, UsageError, status_of
 from ...converge.finished import HOST, Pass
+from ...converge.node_spec.desired import Sections, accepted_config, from_signed_spec, from_spec
 from ...converge.options import SectionOptions
 from ...engine import host as machine
 from ...errors import BcdError, StepFailed

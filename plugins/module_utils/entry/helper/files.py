@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Any
 
 from ...converge import join_token
-from ...converge.gate import verify_spec
+from ...converge.node_spec.gate import verify_spec
 from ...converge.result import render
 from ...converge.session import open_host
 from ...engine import host as machine

@@ -13,7 +13,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Union
 
-from ...converge.agreement import without_nulls
+from ...converge.node_spec.agreement import without_nulls
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions, SectionOptions, SingleUnitRequest
 from ...engine.settings import strict

@@ -19,11 +19,11 @@ from ...engine.unit_names import CONTAINER_TOOLKIT
 from ...errors import Refused
 from ...formats.playbook_commands import COMMAND, IF_NEEDED
 from ...formats.text import join_first
-from ...nvidia import companions, kernel_lock
-from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version
-from ...nvidia.package_globs import package_globs
-from ...nvidia.package_names import PIN
+from ...nvidia.packages import companions, kernel_lock
+from ...nvidia.packages.companions import FABRIC
+from ...nvidia.packages.globs import package_globs
+from ...nvidia.packages.names import PIN
 from ...system.distribution import distribution
 from ...system.packages import locks
 from ...system.packages.install import unlock

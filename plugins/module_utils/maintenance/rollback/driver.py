@@ -9,9 +9,9 @@ from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.driver import library_version
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_names import NVIDIA, driver_globs, ubuntu_packager
-from ...nvidia.packagers import packagers_of, present_packager
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.names import NVIDIA, driver_globs, ubuntu_packager
+from ...nvidia.packages.packagers import packagers_of, present_packager
 from ...system.distribution import distribution
 from ...system.maintenance.rollout_record import Record
 from ...system.packages.model import upstream

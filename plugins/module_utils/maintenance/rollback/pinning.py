@@ -15,8 +15,8 @@ from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.driver import OPEN, Loaded
-from ...nvidia.kernel_lock import read_packages
-from ...nvidia.package_names import PIN, driver_sets
+from ...nvidia.packages.kernel_lock import read_packages
+from ...nvidia.packages.names import PIN, driver_sets
 from ...system.distribution import distribution
 from ...system.maintenance.rollout_record import Pinning
 from ...system.packages.locks import existing_locks, record_locks

@@ -13,8 +13,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...converge.applied import reconcile_applied
-from ...converge.desired import accepted_config, signed_units
 from ...converge.merging import TASKS, Merge
+from ...converge.node_spec.desired import accepted_config, signed_units
 from ...converge.option_records import from_kept
 from ...converge.options import Origin, SectionOptions
 from ...converge.order import EMPTY_CONTEXT, reconcile_unit
@@ -27,8 +27,8 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ...errors import Refused, StepFailed
 from ...nvidia.driver import OPEN, Loaded, library_version, loaded_driver
-from ...nvidia.kernel_lock import read_packages
-from ...nvidia.packagers import SETTING_OF, named_packagers, present_packager
+from ...nvidia.packages.kernel_lock import read_packages
+from ...nvidia.packages.packagers import SETTING_OF, named_packagers, present_packager
 from ...nvidia.pci import gpus
 from ...operations.passes.section import converge_section
 from ...system.distribution import distribution

@@ -15,8 +15,8 @@ from typing import NamedTuple
 from ...nvidia.chips import describe_pci_gpu, generation
 from ...nvidia.console_cards import read_compute_gpus
 from ...nvidia.driver import library_version
-from ...nvidia.package_lineage import SIGNED_MODULES
-from ...nvidia.retired_branch import retirement_advice, ubuntus_packages
+from ...nvidia.packages.lineage import SIGNED_MODULES
+from ...nvidia.packages.retired_branch import retirement_advice, ubuntus_packages
 from ...system.maintenance.updates import KERNEL_LOCK, UNIT_LOCK, LeftOut
 from ...system.packages.model import Package, Packages, Transaction, is_driver_version, newest, upstream
 from ...system.packages.overrides import Major

@@ -21,12 +21,12 @@ from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import StepFailed, join_texts
 from ...formats.command_output import on_one_line
 from ...nvidia.driver import library_version
-from ...nvidia.kernel_lock import PRECOMPILED, is_prebuilt
 from ...nvidia.next_boot.check import check_next_boot
-from ...nvidia.package_lineage import installed_packager
-from ...nvidia.package_names import NVIDIA
-from ...nvidia.repositories import DRIVER_SOURCE, find_driver_source_off
-from ...nvidia.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver, describe_lagging_kmod
+from ...nvidia.packages.kernel_lock import PRECOMPILED, is_prebuilt
+from ...nvidia.packages.lineage import installed_packager
+from ...nvidia.packages.names import NVIDIA
+from ...nvidia.packages.repositories import DRIVER_SOURCE, find_driver_source_off
+from ...nvidia.packages.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver, describe_lagging_kmod
 from ...system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ...system.packages.index import refresh
 from ...system.packages.locks import foreign_locks

@@ -15,8 +15,8 @@ from fnmatch import fnmatchcase
 
 from ...engine.host import Host
 from ...errors import StepFailed
-from ...nvidia.kernel_lock import is_prebuilt
-from ...nvidia.package_choice import kernel_abi
+from ...nvidia.packages.choice import kernel_abi
+from ...nvidia.packages.kernel_lock import is_prebuilt
 from ...system.boot.next_kernel import next_kernel
 from ...system.boot.reboot_causes import newest_of_flavour
 from ...system.kernel.modules import running_release

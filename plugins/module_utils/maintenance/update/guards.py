@@ -10,8 +10,8 @@ import re
 from ...engine.host import Host
 from ...errors import StepFailed
 from ...formats.command_output import last_lines, shorten_lists, with_output
-from ...nvidia.kernel_lock import DKMS
-from ...nvidia.package_lineage import SIGNED_MODULES
+from ...nvidia.packages.kernel_lock import DKMS
+from ...nvidia.packages.lineage import SIGNED_MODULES
 from ...system.distribution import distribution
 from ...system.packages.kernel_marks import release_of
 from ...system.packages.model import Packages, Transaction, is_driver_version, name_equals_version

@@ -14,7 +14,7 @@ from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import StepFailed
-from ...nvidia.kernel_lock import is_prebuilt
+from ...nvidia.packages.kernel_lock import is_prebuilt
 from ...system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ...system.packages.backends import backend_for
 from ...system.packages.inventory import installed_by_architecture

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Mapping
 from ...engine.host import Host
 from ...engine.package_lock import WAIT_SECONDS
 from ...nvidia.driver import library_version
-from ...nvidia.kernel_lock import IMAGES
-from ...nvidia.waiting_kernel import waiting_kernel
+from ...nvidia.packages.kernel_lock import IMAGES
+from ...nvidia.packages.waiting_kernel import waiting_kernel
 from ...system.boot.reboot_causes import newest_kernel, newest_of_flavour
 from ...system.maintenance.updates import (
     CONFLICT,

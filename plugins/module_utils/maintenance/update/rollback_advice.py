@@ -12,9 +12,9 @@ from __future__ import annotations
 import re
 
 from ...engine.host import Host
-from ...nvidia.kernel_lock import read_packages, uses_dkms
 from ...nvidia.next_boot.builders import dkms_sources, failed_dkms_log, has_headers
-from ...nvidia.package_lineage import SIGNED_MODULES
+from ...nvidia.packages.kernel_lock import read_packages, uses_dkms
+from ...nvidia.packages.lineage import SIGNED_MODULES
 from ...system.boot.kernel_files import SET_ASIDE
 from ...system.boot.next_kernel import next_kernel
 from ...system.kernel.modules import running_release

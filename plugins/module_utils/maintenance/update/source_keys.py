@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...errors import StepFailed, join_texts
-from ...nvidia.repositories import driver_repository, toolkit_repository
+from ...nvidia.packages.repositories import driver_repository, toolkit_repository
 from ...system.distribution import Distribution, distribution
 from ...system.packages.keys import Keys, installed_keys, probe_renewal
 from ...system.packages.probe import detect_manager

@@ -18,8 +18,8 @@ from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
 from ...system.kernel.modules import running_release
 from ...system.maintenance.updates import advise_without_kernel
 from ..driver import library_version
-from ..kernel_lock import read_packages
-from ..waiting_kernel import UPDATE_BOTH, describe_adding_driver, describe_lagging_kmod
+from ..packages.kernel_lock import read_packages
+from ..packages.waiting_kernel import UPDATE_BOTH, describe_adding_driver, describe_lagging_kmod
 from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"

@@ -17,9 +17,9 @@ from ...system.packages.locks import FABRIC_MANAGER_SERVICE, managed_locks, pack
 from ...system.packages.model import Packages
 from ...system.packages.transitional import without_transitional
 from ...system.systemd.probe import has_unit, is_enabled
-from ..companion_builds import is_offered
-from ..companions import FABRIC, GLOBS
 from ..fabric import read_board
+from ..packages.companion_builds import is_offered
+from ..packages.companions import FABRIC, GLOBS
 
 
 def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, str]:

@@ -17,7 +17,7 @@ def protect_env_files(host: Host, records: StateFiles) -> list[str]:
     exposed = read_exposed(host)
     if not exposed:
         return []
-    from ...converge.holds_service import PROGRAM, converge_boot_service
+    from ...converge.devices.holds_service import PROGRAM, converge_boot_service
 
     warnings = [
         f"Every account could read the env of {join_first(exposed, 5)} until now. Replace any secret that it has."

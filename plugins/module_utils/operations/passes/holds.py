@@ -9,9 +9,16 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...converge.accepted_input import is_refused
+from ...converge.devices.all_holds import (
+    HoldsRun,
+    converge_holds,
+    normalized,
+    read_observed,
+    report,
+    with_signed_options,
+)
 from ...converge.finished import DEVICES, Pass
-from ...converge.holds import HoldsRun, converge_holds, normalized, read_observed, report, with_signed_options
-from ...converge.journal import first_page
+from ...converge.node_spec.journal import first_page
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions
 from ...converge.repairs import take_report
@@ -51,7 +58,7 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
 
         result = with_node(result, options.describe_units)
     if is_unapplied:
-        from ...converge.bare_spec import with_waiting_section
+        from ...converge.node_spec.bare_spec import with_waiting_section
 
         result = with_waiting_section(result, options.generation)
     if "holds" in result:

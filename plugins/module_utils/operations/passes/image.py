@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+from ...converge.all_units import finish, normalized, reconcile_section
+from ...converge.one_unit import reconcile_single_unit
 from ...converge.options import SectionOptions, SingleUnitRequest
 from ...converge.order import Catalog
 from ...converge.result import failed_unit, render_unit, with_warnings
-from ...converge.section import finish, normalized, reconcile_section
 from ...converge.section_report import report
 from ...converge.session import open_host
-from ...converge.single_unit import reconcile_single_unit
 from ...converge.success import describe_unmet, judges_waits
 from ...engine import host as machine
 from ...engine.image import OFFLINE_VARIABLES, ImageHost, for_image

@@ -9,8 +9,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from ...converge.desired import accepted_config
-from ...converge.holds import converge_holds, report, with_signed_options
+from ...converge.devices.all_holds import converge_holds, report, with_signed_options
+from ...converge.node_spec.desired import accepted_config
 from ...converge.result import with_warnings
 from ...converge.session import needs_helper
 from ...engine import host as machine
@@ -22,7 +22,7 @@ from ...holds.cdi_spec import cdi_name
 from ..diagnostics.info import hold_facts
 from ..health.check import current_health
 from ..helper_client.client import call_helper
-from .next_boot import boot_conditions
+from .boot_check import boot_conditions
 from .section import run_section
 
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from ...converge.all_units import finish, normalized, reconcile_section, with_repairs
 from ...converge.finished import HOST, Pass
 from ...converge.guard import may_have_control_plane
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.order import Catalog
 from ...converge.result import with_warnings
-from ...converge.section import finish, normalized, reconcile_section, with_repairs
 from ...converge.section_report import SectionRun, report
 from ...converge.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
 from ...converge.success import describe_unmet, judges_waits
@@ -27,10 +27,10 @@ from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROL
 from ...errors import BcdError, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from ...units import registry
+from .boot_check import boot_conditions, postpone_reboot
 from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
-from .next_boot import boot_conditions, postpone_reboot
 from .sparing import sparing_driver
 from .undone import undone_warnings, with_others_restored
 
@@ -80,7 +80,7 @@ def run_section(
 
 def _predict_releases(allocations: Sequence[str], host: Host, records: StateFiles) -> None:
     """Release holds on the predicted host, as `converge` does before it tries a busy unit again."""
-    from ...converge.holds import converge_holds  # not for a converged pass
+    from ...converge.devices.all_holds import converge_holds  # not for a converged pass
 
     leaving = [{"allocation_id": name} for name in allocations]
     converge_holds(HoldsOptions(assignments=leaving, state="absent"), host, records)
@@ -118,7 +118,7 @@ def converge_section(
     try:
         refuse_unbooted_image(host)
         if may_have_control_plane(options, records):
-            from ...converge.spec_fallback import with_accepted_units
+            from ...converge.node_spec.spec_fallback import with_accepted_units
 
             options = with_accepted_units(options, host, records)
         if options.spares_driver:

@@ -9,20 +9,20 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from ...converge.finished import UNIT, Pass
+from ...converge.one_unit import reconcile_single_unit
 from ...converge.options import SingleUnitRequest
 from ...converge.order import Catalog
 from ...converge.result import failed_unit, render_unit, with_warnings
 from ...converge.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
-from ...converge.single_unit import reconcile_single_unit
 from ...converge.success import describe_unmet
 from ...engine.results import ConditionEntry
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...engine.unit_names import ORDER
 from ...errors import BcdError
+from .boot_check import boot_conditions, postpone_reboot
 from .features import export_if_configured, obeying_rollout, protect_holds, refresh_holds, with_slurm
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
-from .next_boot import boot_conditions, postpone_reboot
 from .sparing import sparing_driver
 from .undone import undone_warnings, with_others_restored
 

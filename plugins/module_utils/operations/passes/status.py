@@ -14,9 +14,9 @@ from contextlib import suppress
 from typing import Any
 
 from ...converge import repairs, summary
-from ...converge.desired import accepted_config
 from ...converge.installed_program import program_warnings
 from ...converge.maintenance_status import rollout_status
+from ...converge.node_spec.desired import accepted_config
 from ...converge.notices import needs_attention
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.session import needs_helper
@@ -44,8 +44,8 @@ from ..diagnostics.owners import tenant_errors, with_owners
 from ..diagnostics.text import format_status, summarize_facts, summary_errors
 from ..health.check import current_health
 from ..helper_client.client import call_helper
+from .boot_check import boot_conditions
 from .holds import run_holds
-from .next_boot import boot_conditions
 from .section import run_section
 
 HOSTNAME = "/proc/sys/kernel/hostname"

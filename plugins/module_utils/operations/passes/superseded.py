@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...converge.desired import accepted_config, signed_units
+from ...converge.node_spec.desired import accepted_config, signed_units
 from ...converge.writers import omitted_units, units_of
 from ...engine.host import Host
 from ...engine.spec_defaults import with_spec_defaults

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...converge.gate import verify_spec
+from ...converge.node_spec.gate import verify_spec
 from ...converge.result import error_result
 from ...converge.session import needs_helper
 from ...engine import host as machine

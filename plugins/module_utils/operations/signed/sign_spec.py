@@ -9,7 +9,7 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from ...converge.agreement import without_nulls
+from ...converge.node_spec.agreement import without_nulls
 from ...converge.result import error_result, with_warnings
 from ...engine import host as machine
 from ...engine import wire

@@ -14,7 +14,7 @@ from ...engine.host import Host
 from ...errors import BcdError
 from ...formats import toml
 from ...nvidia.cdi.boot_order import VENDOR_SERVICE
-from ...nvidia.repositories import toolkit_repository
+from ...nvidia.packages.repositories import toolkit_repository
 from ...system.container_runtime import NVIDIA, installed
 from ...system.containerd.merge import cri_of, default_runtime
 from ...system.distribution import distribution

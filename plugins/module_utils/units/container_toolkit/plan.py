@@ -17,7 +17,7 @@ from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import StepFailed
 from ...nvidia import gpu_operator
 from ...nvidia.cdi.boot_order import VENDOR_SERVICE, OrderedService, remove_ordered_service
-from ...nvidia.package_names import TOOLKIT
+from ...nvidia.packages.names import TOOLKIT
 from ...system.container_runtime import RUNTIMES, is_down_after_restart, restart
 from ...system.containerd.drop_in import all_parts, finish_restart, go_on, warn_of_unmanaged_drop_in
 from ...system.packages.backends import is_installed

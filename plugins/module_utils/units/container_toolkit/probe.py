@@ -22,9 +22,9 @@ from ...nvidia.cdi.boot_order import VENDOR_SERVICE, probe_ordered_service
 from ...nvidia.cdi.probe import VendorSpec, broken_spec_files, device_numbers, missing_paths, vendor_specs
 from ...nvidia.device_nodes import expected_numbers, parse_majors
 from ...nvidia.driver import loaded_driver
-from ...nvidia.package_names import TOOLKIT
+from ...nvidia.packages.names import TOOLKIT
+from ...nvidia.packages.repositories import toolkit_repository
 from ...nvidia.pci import has_taken_all
-from ...nvidia.repositories import toolkit_repository
 from ...nvidia.skip import is_skipped
 from ...nvidia.smi.client import MODES, listing, parse_list, query_shared
 from ...nvidia.smi.errors import SmiFailed

@@ -9,7 +9,7 @@ from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import Refused
 from ...formats.text import join_first
-from ...nvidia.package_names import TOOLKIT
+from ...nvidia.packages.names import TOOLKIT
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, refuse_image
 from ...system.packages.model import Offer, Packages, Wanted

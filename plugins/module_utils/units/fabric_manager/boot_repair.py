@@ -22,9 +22,9 @@ from ...engine.unit_names import FABRIC_MANAGER
 from ...errors import BcdError
 from ...formats.command_output import on_one_line
 from ...installation import FABRIC_REPAIR_SERVICE
-from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.fabric import read_board
+from ...nvidia.packages.companions import FABRIC
 from ...system.packages.locks import FABRIC_MANAGER_SERVICE as SERVICE
 from ...system.packages.locks import packages_with_locks
 from ...system.packages.model import Packages

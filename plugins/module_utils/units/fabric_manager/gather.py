@@ -8,7 +8,7 @@ from __future__ import annotations
 from ...engine.findings import Applied, Findings, left_out
 from ...engine.host import Host
 from ...installation import FABRIC_REPAIR_SERVICE
-from ...nvidia.waiting_kernel import CHECKED
+from ...nvidia.packages.waiting_kernel import CHECKED
 from ...system.packages import zypper
 from ...system.systemd.probe import probe_service
 from .plan import MODULES_LOAD_FILE, SERVICE

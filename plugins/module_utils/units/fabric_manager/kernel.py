@@ -16,9 +16,9 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
-from ...nvidia.companions import FABRIC
-from ...nvidia.kernel_lock import has_kernel_lock, kernel_setting, read_packages, settle_kernel_lock
-from ...nvidia.waiting_kernel import LastCheck, probe_last_check, report_kernel_lock
+from ...nvidia.packages.companions import FABRIC
+from ...nvidia.packages.kernel_lock import has_kernel_lock, kernel_setting, read_packages, settle_kernel_lock
+from ...nvidia.packages.waiting_kernel import LastCheck, probe_last_check, report_kernel_lock
 from ...system.packages.locks import record_locks, recorded_names
 from ...system.packages.model import Packages
 from ...system.packages.probe import probe_packages

@@ -11,10 +11,10 @@ from __future__ import annotations
 from ...engine.host import Host
 from ...installation import FABRIC_REPAIR_SERVICE
 from ...nvidia.boot_service import WANTED_BY
-from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
 from ...nvidia.fabric import read_board
 from ...nvidia.next_boot.fabric import check_fabric_manager
+from ...nvidia.packages.companions import FABRIC
 from ...system.distribution import distribution
 from ...system.packages.locks import FABRIC_MANAGER_SERVICE
 from ...system.systemd.probe import has_unit, probe_unit_file

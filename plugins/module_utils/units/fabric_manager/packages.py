@@ -13,13 +13,13 @@ from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.state_format import STATE
 from ...engine.step import Effect
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
-from ...nvidia.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
-from ...nvidia.companions import FABRIC, NVLSM
-from ...nvidia.kernel_lock import has_kernel_lock, is_hold_off
-from ...nvidia.package_choice import fabric_manager_names
-from ...nvidia.package_names import archive_advice
-from ...nvidia.repositories import DRIVER_SOURCE
-from ...nvidia.ubuntu_fabric import DRIVER_GLOBS, fabric_follows_driver, locked_with_fabric
+from ...nvidia.packages.choice import fabric_manager_names
+from ...nvidia.packages.companion_builds import Moves, describe_offers, moves_to, newest_build, nvlsm_upgrade
+from ...nvidia.packages.companions import FABRIC, NVLSM
+from ...nvidia.packages.kernel_lock import has_kernel_lock, is_hold_off
+from ...nvidia.packages.names import archive_advice
+from ...nvidia.packages.repositories import DRIVER_SOURCE
+from ...nvidia.packages.ubuntu_fabric import DRIVER_GLOBS, fabric_follows_driver, locked_with_fabric
 from ...system.packages.backends import backend_for, is_installed
 from ...system.packages.index import not_offered, offers, refresh
 from ...system.packages.install import InstallRequest, install_packages, settle_holds

@@ -21,8 +21,8 @@ from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.chips import generation_of_product
 from ...nvidia.fabric import UMAD, Board, FabricState, describe_unregistered
+from ...nvidia.packages.waiting_kernel import report_remaining_lock
 from ...nvidia.smi import client as smi
-from ...nvidia.waiting_kernel import report_remaining_lock
 from ...system.packages.locks import record_locks
 from ...system.packages.model import Packages
 from ...system.systemd.model import VENDOR_UNIT_DIR, Service, active_query, enabled_query

@@ -13,10 +13,10 @@ from ...engine.predicted_host import deferred
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...engine.unit_names import FABRIC_MANAGER as UNIT
 from ...nvidia import fabric, gpu_operator
-from ...nvidia.companions import FABRIC
 from ...nvidia.driver import library_version, loaded_driver
+from ...nvidia.packages.companions import FABRIC
+from ...nvidia.packages.repositories import find_driver_source_off
 from ...nvidia.pci import has_taken_all, managers
-from ...nvidia.repositories import find_driver_source_off
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.locks import locks_to_record, packages_with_locks, recorded_names

@@ -17,7 +17,7 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...nvidia.package_globs import package_globs
+from ...nvidia.packages.globs import package_globs
 from ...system.packages.index import is_fresh, offers_query
 from ...system.packages.model import InstallOutcome, upstream
 from ...system.packages.probe import probe_packages

@@ -19,10 +19,10 @@ from ...errors import Refused
 from ...nvidia.chips import PciGpu
 from ...nvidia.console_cards import compute_gpus
 from ...nvidia.driver import OPEN, Loaded
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_globs import package_globs
-from ...nvidia.package_names import NVIDIA, UBUNTU_SERVER, archive_advice
-from ...nvidia.packagers import preferred_packagers
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.globs import package_globs
+from ...nvidia.packages.names import NVIDIA, UBUNTU_SERVER, archive_advice
+from ...nvidia.packages.packagers import preferred_packagers
 from ...nvidia.signed_modules import dkms_key_steps
 from ...system.kernel.secure_boot import signature_requirement
 from ...system.packages.index import is_fresh, not_offered, refresh

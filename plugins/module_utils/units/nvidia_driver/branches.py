@@ -9,8 +9,8 @@ from itertools import chain
 
 from ...engine.host import Host
 from ...engine.plan import History
-from ...nvidia.package_choice import candidate_names, choose
-from ...nvidia.package_names import PackageSet, branch_markers, driver_sets
+from ...nvidia.packages.choice import candidate_names, choose
+from ...nvidia.packages.names import PackageSet, branch_markers, driver_sets
 from ...system.packages.index import offers
 from ...system.packages.model import Packages, is_driver_version, upstream
 from ...system.packages.sources import indexed_offers

@@ -14,19 +14,19 @@ from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import join_texts
 from ...nvidia.driver import OPEN, PROPRIETARY, version_numbers
-from ...nvidia.kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
-from ...nvidia.module_builds import module_drivers
-from ...nvidia.package_choice import (
+from ...nvidia.packages.choice import (
     Choice,
     candidate_names,
     choose,
     kernel_images,
     offered_versions,
 )
-from ...nvidia.package_lineage import continuing_sets, installed_packager
-from ...nvidia.package_names import NVIDIA, PackageSet, archive_advice
-from ...nvidia.packagers import preferred_packagers
-from ...nvidia.retired_branch import describe_retirement
+from ...nvidia.packages.kernel_lock import is_locked_by_site, is_prebuilt, uses_dkms
+from ...nvidia.packages.lineage import continuing_sets, installed_packager
+from ...nvidia.packages.module_builds import module_drivers
+from ...nvidia.packages.names import NVIDIA, PackageSet, archive_advice
+from ...nvidia.packages.packagers import preferred_packagers
+from ...nvidia.packages.retired_branch import describe_retirement
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, offers
 from ...system.packages.model import Offer, Order, Package, Packages, Wanted, upstream, version_key

@@ -18,7 +18,9 @@ from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import unknown_step
 from ...engine.unit_names import FABRIC_MANAGER as FABRIC_UNIT
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.companion_builds import (
+from ...nvidia.fabric import read_board
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.companion_builds import (
     Moves,
     describe_offers,
     due_moves,
@@ -27,7 +29,7 @@ from ...nvidia.companion_builds import (
     newest_build,
     nvlsm_upgrade,
 )
-from ...nvidia.companions import (
+from ...nvidia.packages.companions import (
     COMPANIONS,
     FABRIC,
     FABRIC_MANAGER,
@@ -37,9 +39,7 @@ from ...nvidia.companions import (
     Companion,
     left_behind,
 )
-from ...nvidia.fabric import read_board
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_globs import companion_globs, package_globs
+from ...nvidia.packages.globs import companion_globs, package_globs
 from ...system.distribution import distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import installed_packager, stem_of
-from ...nvidia.package_names import SMI_PACKAGES, PackageSet, component_packages, smi_packages, ubuntu_packager
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.lineage import installed_packager, stem_of
+from ...nvidia.packages.names import SMI_PACKAGES, PackageSet, component_packages, smi_packages, ubuntu_packager
 from ...system.distribution import Distribution
 from ...system.packages.backends import is_installed
 from ...system.packages.index import not_offered, refresh

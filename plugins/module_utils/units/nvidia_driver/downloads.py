@@ -11,11 +11,11 @@ from itertools import islice, zip_longest
 
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Step
-from ...nvidia.companion_builds import newest_build, transitional_builds
-from ...nvidia.companions import COMPANIONS, LIBRARIES, driver_names
-from ...nvidia.daemon_version import fitting_daemons
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_names import PIN
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.companion_builds import newest_build, transitional_builds
+from ...nvidia.packages.companions import COMPANIONS, LIBRARIES, driver_names
+from ...nvidia.packages.daemon_version import fitting_daemons
+from ...nvidia.packages.names import PIN
 from ...system.packages.backends import backend_for, download_command, is_installed
 from ...system.packages.index import offers, refresh
 from ...system.packages.inventory import read_inventory

@@ -13,8 +13,8 @@ from ...engine.host import Host
 from ...engine.outcome import Pending
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...nvidia.driver import LIBRARY_FOLDERS, OPEN
-from ...nvidia.kernel_lock import is_prebuilt, uses_dkms
 from ...nvidia.lxc import is_lxc_guest
+from ...nvidia.packages.kernel_lock import is_prebuilt, uses_dkms
 from ...system.distribution import Distribution
 from ...system.packages.model import Packages, is_driver_version
 from .settings import Settings

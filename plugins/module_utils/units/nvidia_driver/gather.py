@@ -12,17 +12,17 @@ from ...engine.findings import Applied, Findings, Part, left_out
 from ...engine.host import Host
 from ...engine.plan import History
 from ...errors import BcdError
-from ...nvidia.companions import FABRIC, driver_names
 from ...nvidia.driver import OPEN, library_version, loaded_driver
-from ...nvidia.kernel_lock import is_locked_by_site, is_prebuilt, read_packages
-from ...nvidia.package_lineage import installed_packager, stem_of
-from ...nvidia.package_names import COMPONENTS, NVIDIA, component_packages
-from ...nvidia.packagers import SETTING_OF, present_packager
+from ...nvidia.packages.companions import FABRIC, driver_names
+from ...nvidia.packages.kernel_lock import is_locked_by_site, is_prebuilt, read_packages
+from ...nvidia.packages.lineage import installed_packager, stem_of
+from ...nvidia.packages.names import COMPONENTS, NVIDIA, component_packages
+from ...nvidia.packages.packagers import SETTING_OF, present_packager
+from ...nvidia.packages.repositories import driver_repository
+from ...nvidia.packages.retired_branch import BRANCH_CHECKED
+from ...nvidia.packages.waiting_kernel import CHECKED
 from ...nvidia.persistence import SETTING as PERSISTENCE_MODE
 from ...nvidia.persistence import read_modes
-from ...nvidia.repositories import driver_repository
-from ...nvidia.retired_branch import BRANCH_CHECKED
-from ...nvidia.waiting_kernel import CHECKED
 from ...system.distribution import distribution
 from ...system.kernel import initramfs
 from ...system.packages.gathering import gather_locks, gather_repository

@@ -24,8 +24,8 @@ from ...engine.step import Effect, Step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import StepFailed, join_texts
 from ...nvidia.driver import module_file_names
-from ...nvidia.kernel_lock import uses_dkms
-from ...nvidia.package_choice import kernel_images
+from ...nvidia.packages.choice import kernel_images
+from ...nvidia.packages.kernel_lock import uses_dkms
 from ...system.boot.kernel_files import SET_ASIDE
 from ...system.boot.next_kernel import next_kernel
 from ...system.distribution import distribution

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from ...engine.plan import History
-from ...nvidia.package_choice import image_suffix, kernel_abi
+from ...nvidia.packages.choice import image_suffix, kernel_abi
 from ...system.distribution import Distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers

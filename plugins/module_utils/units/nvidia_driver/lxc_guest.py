@@ -12,7 +12,7 @@ from __future__ import annotations
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
-from ...nvidia.companions import driver_names
+from ...nvidia.packages.companions import driver_names
 from ...system.packages.locks import unlock_command
 from .choice import Installation
 from .foreign import OF_HYPERVISOR

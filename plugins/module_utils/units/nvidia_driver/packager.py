@@ -9,8 +9,8 @@ from collections.abc import Collection, Mapping
 
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused, join_texts
-from ...nvidia.package_names import ALMALINUX, NVIDIA, archive_advice, ubuntu_packager
-from ...nvidia.packagers import SETTING_OF, named_packagers, packagers_of
+from ...nvidia.packages.names import ALMALINUX, NVIDIA, archive_advice, ubuntu_packager
+from ...nvidia.packages.packagers import SETTING_OF, named_packagers, packagers_of
 from ...system.distribution import Distribution
 from ...system.packages.model import Package
 

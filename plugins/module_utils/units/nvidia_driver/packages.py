@@ -14,11 +14,11 @@ from ...engine.codes import Disruption
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.step import Effect, Step, fail, run
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.companions import driver_names
 from ...nvidia.driver import OPEN
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import installed_packager
-from ...nvidia.package_names import (
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.companions import driver_names
+from ...nvidia.packages.lineage import installed_packager
+from ...nvidia.packages.names import (
     ALMALINUX,
     ALMALINUX_METAPACKAGE,
     ALMALINUX_MODULE,
@@ -28,7 +28,7 @@ from ...nvidia.package_names import (
     archive_advice,
     component_packages,
 )
-from ...nvidia.packagers import SETTING_OF, preferred_packagers
+from ...nvidia.packages.packagers import SETTING_OF, preferred_packagers
 from ...system.packages.apt import depends_query
 from ...system.packages.backends import backend_for
 from ...system.packages.index import not_offered, offers, refresh

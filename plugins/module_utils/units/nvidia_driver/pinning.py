@@ -10,8 +10,8 @@ import re
 from ...engine.plan import History, PlanBuilder
 from ...engine.step import Effect, command_line, run
 from ...engine.unit_names import NVIDIA_DRIVER
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_names import PIN
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.names import PIN
 from ...system.packages.apt import LOCK_TIMEOUT, SOLVER
 from ...system.packages.index import offers
 from ...system.packages.install import InstallRequest, install_packages, is_blocked

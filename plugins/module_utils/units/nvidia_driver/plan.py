@@ -14,9 +14,9 @@ from ...engine.step import Step
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...nvidia.console_cards import compute_gpus, describe_skipped_console
 from ...nvidia.driver import Loaded
-from ...nvidia.kernel_lock import is_prebuilt, kernel_setting, settle_kernel_lock, unlocked_selectors
-from ...nvidia.retired_branch import report_retirement
-from ...nvidia.waiting_kernel import report_kernel_lock, report_missing_metapackage, report_remaining_lock
+from ...nvidia.packages.kernel_lock import is_prebuilt, kernel_setting, settle_kernel_lock, unlocked_selectors
+from ...nvidia.packages.retired_branch import report_retirement
+from ...nvidia.packages.waiting_kernel import report_kernel_lock, report_missing_metapackage, report_remaining_lock
 from ...system.kernel import initramfs
 from ...system.packages.index import STAMP
 from ...system.packages.locks import record_locks

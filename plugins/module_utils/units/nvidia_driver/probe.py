@@ -17,16 +17,16 @@ from ...nvidia.chips import PciGpu
 from ...nvidia.console_cards import read_skipped_console
 from ...nvidia.device_nodes import UVM_NODES
 from ...nvidia.driver import MODULES, OPEN, PROPRIETARY, driver_gpus, library_version, loaded_driver
-from ...nvidia.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
 from ...nvidia.lxc import is_lxc_guest
-from ...nvidia.package_globs import companion_globs, package_globs
-from ...nvidia.package_lineage import stem_of
-from ...nvidia.package_names import ALMALINUX, ALMALINUX_MODULE, component_packages, driver_sets, mismatched_packages
-from ...nvidia.packagers import present_packager
+from ...nvidia.packages.globs import companion_globs, package_globs
+from ...nvidia.packages.kernel_lock import has_kernel_lock, is_prebuilt, read_packages, uses_dkms
+from ...nvidia.packages.lineage import stem_of
+from ...nvidia.packages.names import ALMALINUX, ALMALINUX_MODULE, component_packages, driver_sets, mismatched_packages
+from ...nvidia.packages.packagers import present_packager
+from ...nvidia.packages.retired_branch import probe_branch
+from ...nvidia.packages.waiting_kernel import probe_last_check
 from ...nvidia.pci import BUS, gpus, has_taken_all
-from ...nvidia.retired_branch import probe_branch
 from ...nvidia.signed_modules import dkms_key_steps, signature_problem
-from ...nvidia.waiting_kernel import probe_last_check
 from ...system.distribution import Distribution, distribution
 from ...system.kernel.initramfs import probe_initramfs, with_images
 from ...system.kernel.modules import NVIDIA_PARAMS, parse_nvidia_params, refcnt, running_release

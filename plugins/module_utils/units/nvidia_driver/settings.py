@@ -12,8 +12,8 @@ from ...engine.settings import Field, strict
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
 from ...formats.coercion import to_text
-from ...nvidia.package_names import COMPONENTS
-from ...nvidia.packagers import VALUES as PACKAGERS
+from ...nvidia.packages.names import COMPONENTS
+from ...nvidia.packages.packagers import VALUES as PACKAGERS
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...system.packages.repository import Repository, check_repository
 from .target import FULL_VERSION, branch_of

@@ -9,8 +9,8 @@ import re
 import shlex
 
 from ...engine.plan import History
-from ...nvidia.kernel_lock import uses_dkms
-from ...nvidia.package_choice import Choice
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.kernel_lock import uses_dkms
 from ...system.packages.apt import specs
 from ...system.packages.backends import is_installed
 from ...system.packages.model import Order, Packages, Wanted

@@ -12,8 +12,8 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import Refused
-from ...nvidia.package_globs import package_globs
-from ...nvidia.package_names import PIN, branch_markers
+from ...nvidia.packages.globs import package_globs
+from ...nvidia.packages.names import PIN, branch_markers
 from ...system.distribution import distribution
 from ...system.packages.backends import backend_for
 from ...system.packages.dnf import parse_streams, streams_query

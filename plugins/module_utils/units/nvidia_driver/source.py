@@ -12,15 +12,15 @@ from ...engine.host import Host
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
 from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
-from ...nvidia import companion_builds
-from ...nvidia.companions import FABRIC, NVLSM, left_behind
 from ...nvidia.driver import OPEN
 from ...nvidia.fabric import Board, read_board
-from ...nvidia.package_choice import Choice, candidate_names, choose
-from ...nvidia.package_globs import package_globs
-from ...nvidia.package_lineage import continuing_sets, installed_packager
-from ...nvidia.package_names import NVIDIA, ubuntu_packager
-from ...nvidia.repositories import DRIVER_SOURCE, driver_repository
+from ...nvidia.packages import companion_builds
+from ...nvidia.packages.choice import Choice, candidate_names, choose
+from ...nvidia.packages.companions import FABRIC, NVLSM, left_behind
+from ...nvidia.packages.globs import package_globs
+from ...nvidia.packages.lineage import continuing_sets, installed_packager
+from ...nvidia.packages.names import NVIDIA, ubuntu_packager
+from ...nvidia.packages.repositories import DRIVER_SOURCE, driver_repository
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.packages.index import is_fresh

@@ -11,8 +11,8 @@ from typing import NamedTuple
 from ...nvidia.chips import PciGpu
 from ...nvidia.console_cards import can_drive, console_cards, describe_undriven
 from ...nvidia.driver import Loaded
-from ...nvidia.retired_branch import BranchCheck
-from ...nvidia.waiting_kernel import LastCheck
+from ...nvidia.packages.retired_branch import BranchCheck
+from ...nvidia.packages.waiting_kernel import LastCheck
 from ...system.packages.model import Package, Packages
 from ...system.packages.sources import SourceState
 from .archive_pin import Pin

@@ -15,10 +15,10 @@ from fnmatch import fnmatchcase
 from typing import NamedTuple
 
 from ...engine.plan import History, follow_up, follow_ups
-from ...nvidia.companions import COMPANIONS, GLOBS, LIBRARIES
-from ...nvidia.package_choice import Choice
-from ...nvidia.package_lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, stem_of, successor_names
-from ...nvidia.package_names import NVIDIA, PIN, suse_generation, ubuntu_packager
+from ...nvidia.packages.choice import Choice
+from ...nvidia.packages.companions import COMPANIONS, GLOBS, LIBRARIES
+from ...nvidia.packages.lineage import METAPACKAGES, RPM_X_DRIVER, SIGNED_MODULES, stem_of, successor_names
+from ...nvidia.packages.names import NVIDIA, PIN, suse_generation, ubuntu_packager
 from ...system.packages.backends import backend_for
 from ...system.packages.index import offers
 from ...system.packages.inventory import Inventory, read_inventory

@@ -15,8 +15,8 @@ from ...engine.step import Step, run, unknown_step
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
 from ...errors import KEY_REJECTED, Refused, StepFailed
-from ...nvidia.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.driver import OPEN, Loaded
+from ...nvidia.packages.companions import COMPANIONS, FABRIC, NVLINK5, left_behind
 from ...nvidia.signed_modules import signature_attempt
 from ...system.packages.model import upstream
 from ...tenants.model import describe, has_hold

@@ -10,11 +10,11 @@ from collections.abc import Iterable
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import FABRIC_MANAGER
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...nvidia.companions import FABRIC, driver_names
 from ...nvidia.driver import OPEN
-from ...nvidia.kernel_lock import kernel_locks, selects_kernel
-from ...nvidia.package_names import driver_sets
-from ...nvidia.ubuntu_fabric import fabric_follows_driver, locked_with_fabric
+from ...nvidia.packages.companions import FABRIC, driver_names
+from ...nvidia.packages.kernel_lock import kernel_locks, selects_kernel
+from ...nvidia.packages.names import driver_sets
+from ...nvidia.packages.ubuntu_fabric import fabric_follows_driver, locked_with_fabric
 from ...system.packages.install import unlock
 from ...system.packages.locks import (
     FABRIC_MANAGER_PACKAGES,

@@ -19,8 +19,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as some
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import all_units as core_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import join_token, session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import section as core_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.exit_status import status_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine

@@ -10,7 +10,7 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.image import ImageHost, for_image

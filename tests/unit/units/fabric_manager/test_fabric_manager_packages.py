@@ -8,7 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, follow_up
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.companions import FABRIC
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.companions import FABRIC
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.model import Package
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.fabric_manager.packages import (
     packages_are_converged,

@@ -12,11 +12,11 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.plan import History, Plan, PlanBuilder, Unit
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_choice import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.choice import (
     candidate_names,
     choose,
 )
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.package_names import driver_globs, driver_sets
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.names import driver_globs, driver_sets
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.index import (
     not_offered,
     offers,

@@ -9,7 +9,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.repositories import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.packages.repositories import (
     driver_repository,
     toolkit_repository,
 )

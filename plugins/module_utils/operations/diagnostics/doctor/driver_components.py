@@ -8,8 +8,8 @@ from __future__ import annotations
 from ....engine.host import Host
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....nvidia.driver import library_version
-from ....nvidia.package_lineage import stem_of
-from ....nvidia.package_names import COMPONENTS, component_packages
+from ....nvidia.packages.lineage import stem_of
+from ....nvidia.packages.names import COMPONENTS, component_packages
 from ....system.distribution import distribution
 from ....system.packages.model import upstream
 from ....system.packages.probe import probe_packages

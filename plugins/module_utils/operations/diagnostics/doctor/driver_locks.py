@@ -13,9 +13,9 @@ from ....engine.plan import History
 from ....engine.state_files import StateFiles
 from ....engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ....nvidia.driver import library_version
-from ....nvidia.kernel_lock import lacks_kernel_lock, read_packages
-from ....nvidia.package_names import driver_sets
-from ....nvidia.ubuntu_fabric import locked_with_fabric
+from ....nvidia.packages.kernel_lock import lacks_kernel_lock, read_packages
+from ....nvidia.packages.names import driver_sets
+from ....nvidia.packages.ubuntu_fabric import locked_with_fabric
 from ....system.distribution import distribution
 from ....system.packages.locks import locks_of, recorded_names
 from ....system.packages.model import Packages, is_driver_version

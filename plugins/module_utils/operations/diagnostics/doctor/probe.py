@@ -57,11 +57,11 @@ from ....nvidia.driver import Loaded, loaded_driver
 from ....nvidia.mps import SERVICE as MPS
 from ....nvidia.next_boot.check import check_next_boot
 from ....nvidia.next_boot.menu_guard import check_new_menu
+from ....nvidia.packages.waiting_kernel import waiting_kernel
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.signed_modules import is_unlisted, signature_problem
 from ....nvidia.site_commands import find_spec_writers
 from ....nvidia.smi.per_gpu import query_gpu_rows
-from ....nvidia.waiting_kernel import waiting_kernel
 from ....system import machine
 from ....system.kernel.modules import running_release
 from ....system.kernel.secure_boot import signature_requirement

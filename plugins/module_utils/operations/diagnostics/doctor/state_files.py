@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from ....converge import conditions, holds, journal, repairs, reset_record
+from ....converge import repairs, reset_record
+from ....converge.devices import all_holds
+from ....converge.node_spec import conditions, journal
 from ....engine.host import Host
 from ....engine.state_files import SHARED
 from ....engine.state_format import StateFile
@@ -34,7 +36,7 @@ FILES: tuple[StateFile[Any], ...] = (
     restart.FILE,
     conditions.FILE,
     history.FILE,
-    holds.FILE,
+    all_holds.FILE,
     journal.FILE,
     cordon.FILE,
     cordon.HEALTH_FILE,

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Iterator
 from ....engine.host import Host
 from ....engine.unit_names import NVIDIA_DRIVER
 from ....formats.text import join_first
-from ....nvidia.companions import driver_names
 from ....nvidia.driver import library_version
-from ....nvidia.package_names import PIN, driver_globs
+from ....nvidia.packages.companions import driver_names
+from ....nvidia.packages.names import PIN, driver_globs
 from ....system.distribution import distribution
 from ....system.packages.probe import probe_packages
 from ....system.packages.unattended import find_upgrader

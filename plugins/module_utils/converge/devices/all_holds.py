@@ -1,0 +1,599 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Converge a host's holds to its assignments, for the module cdi_holds."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple, NoReturn
+
+from ...engine.codes import STALE_GENERATION
+from ...engine.host import Host
+from ...engine.outcome import Advice, Outcome, Pending
+from ...engine.plan import History, Hook, Plan, Unit
+from ...engine.predicted_host import deferred
+from ...engine.reconcile import Goal, converge
+from ...engine.settings import wire_settings
+from ...engine.state_files import StateFiles
+from ...engine.state_format import STATE, StateFile
+from ...engine.unit_names import GPU_SHARING
+from ...errors import BcdError, NotKnownYet, Refused, StepFailed
+from ...formats.redaction import hide_value
+from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
+from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES, Section
+from ...holds.assignment import check as check_assignments
+from ...holds.events import failed_event as event
+from ...holds.options import normalize_options
+from ...holds.plan import NOT_COMPARED
+from ...holds.probe import read_cards
+from ...holds.probe import read_held as read_holds
+from ...holds.rejected import split_assignments
+from ...holds.state import BOUND, Awaited, Event, Held, State
+from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
+from ...holds.unit import UNIT
+from ...limits import check_limits
+from ...nvidia.claims import ENV_FILES
+from ...nvidia.gpu import is_slot
+from .. import guard, summary
+from ..accepted_input import is_refused, remembering_holds
+from ..node_spec.agreement import agreed_devices, agreed_generation, agreed_node
+from ..node_spec.gate import apply_gate
+from ..node_spec.journal import Signing, count_dropped, of_holds, trim, visible_events
+from ..options import HoldsOptions, Origin
+from ..result import render
+from ..root_lists import accept_signing_key, allowed_signing_key
+from ..session import condition_journal
+from ..writers import holds_part, writer_of
+from .hold_writers import Merged, kept_selections, merge_holds, settle_record
+from .holds_service import with_boot_service
+from .holds_success import is_predicted_to_fail, is_unmet, undone_names, without_others
+
+OBSERVED = f"{STATE}/devices.json"  # has the observed generation
+MAX_HELPER_ENTRIES = 4096
+AS_ROOT = "Only root can change holds. Set become: true."
+
+FILE: StateFile[int] = StateFile(
+    OBSERVED,
+    shape={"observed_generation": int},
+    decode=lambda fields: fields["observed_generation"],
+    encode=lambda generation: {"observed_generation": generation},
+    if_lost="observed_generation is null until then",
+)
+
+
+class HoldsRun(NamedTuple):
+    """The result of a pass: its outcome, the first and last observed state (None without a probe), and the journal.
+
+    `partial`: events were only acknowledged. `broken`: the host could not be opened. `root`: the pass could write.
+    `signed`: events were signed; `unsigned` says why others were not.
+    """
+
+    outcome: Outcome
+    partial: bool = False
+    broken: bool = False
+    first: State | None = None
+    last: State | None = None
+    events: tuple[Event, ...] = ()
+    observed: int | None = None
+    root: bool = True
+    signed: bool = False
+    unsigned: str = ""
+    agent: Mapping[str, Any] | None = None  # the agent's unreported repairs
+    dropped: int = 0  # undelivered events that the journal has ever dropped
+    warnings: tuple[str, ...] = ()
+    is_stale: bool = False  # it was refused for its generation
+    is_unapplied: bool | None = None  # set for a bare spec that only acknowledged
+    is_unmet: bool = False  # it fails a task that does not set `fail_on`
+
+
+def normalized(options: HoldsOptions) -> HoldsOptions:
+    """Return the options in canonical form. Raises Refused."""
+    check_limits("The input of cdi_holds", options._asdict())
+    return options._replace(**normalize_options(options._asdict()))
+
+
+def with_signed_options(options: HoldsOptions, host: Host) -> HoldsOptions:
+    """Return the options with the signed spec's values in their place. Raises Refused.
+
+    Acknowledging events needs no signature, because it changes no hold.
+    """
+    if options.signed_spec is None and options.assignments is None:
+        return options
+
+    signed = apply_gate(
+        host,
+        options.signed_spec,
+        lambda intent: _options_from_spec(options, intent),
+        lambda agreed: _admit(agreed, host),
+        options.origin.is_replay,
+    )
+    return options if signed is None else signed
+
+
+def _admit(options: HoldsOptions, host: Host) -> bool:
+    """Return whether the pass will accept the options of a new signed spec."""
+    try:
+        settings = wire_settings(FIELDS, options._asdict())
+        check_assignments(settings)
+        Signing(options.signing_key, host).prepare(settings)
+    except Refused:
+        return False
+    return True
+
+
+def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
+
+    node_id = agreed_node(intent.node_id, options.node_id)
+    assignments = agreed_devices(intent.devices, options.assignments)
+    generation = agreed_generation(intent.generation, options.generation)
+    is_complete = options.complete or intent.complete
+    assignments, rejected = split_assignments(assignments)
+    spelled = normalize_options({"assignments": assignments, "signed_spec": options.signed_spec})["assignments"]
+    return options._replace(
+        assignments=spelled, generation=generation, node_id=node_id, complete=is_complete, rejected=rejected or None
+    )
+
+
+def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root: bool = True) -> HoldsRun:
+    """Run one pass. Without `assignments` it only deletes the acknowledged events.
+
+    If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key or a stale
+    NodeSpec, before any hold changes.
+    """
+    is_bare = options.node_spec == "acknowledgement" and options.assignments is not None
+    if is_bare and (acknowledged := _acknowledge_bare_spec(options, host, records, root)):
+        return acknowledged
+    return _run_pass(options, host, records, root)
+
+
+def _acknowledge_bare_spec(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun | None:
+    """Return the pass that only acknowledges, or None if the spec's empty list of holds applies."""
+    from ..node_spec.bare_spec import is_unapplied, only_acknowledges, unapplied_message
+
+    if not only_acknowledges(options, records):
+        return None
+    journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
+    finished = _run_pass(journal._replace(origin=options.origin), host, records, root)
+    if not is_unapplied(options, records, read_observed(host)):
+        return finished._replace(is_unapplied=False)
+    return finished._replace(is_unapplied=True, warnings=(*finished.warnings, unapplied_message(options.generation)))
+
+
+def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun:
+    warnings: list[str] = []
+    if options.assignments is not None:
+        _admit_generation(options, records)
+    selections = Selections(lambda: records.accepted_input().get("selections") or {})
+    merged, unit = _merge(options, selections, host, records)
+    older = (
+        [] if options.assignments is None else guard.older_warnings(_as_ordered(options, merged), "devices", records)
+    )
+    if options.origin.is_replay:
+        options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
+    settings = wire_settings(unit.fields, merged.options._asdict())
+    signing = Signing(options.signing_key, host)
+    signing.prepare(settings)
+    events = visible_events(host) if host.predicted else ()  # before the prediction adds any
+    conditions = condition_journal(host, records)
+    if conditions:
+        warnings += conditions.recover()
+    rounds = _RecordRounds()
+    whole = converge(Goal(rounds.watching(unit), settings), host, records, options.max_disruption)
+    whole = _with_earlier_plans(whole, rounds.plans)
+    outcome = without_others(whole, merged.others, rounds.plans, rounds.failed)
+    outcome = with_boot_service(outcome, rounds.last, host, records)
+    warnings += outcome.warnings
+    if not is_refused(outcome):
+        warnings += filter(None, (merged.warning, *older))
+    if not host.predicted:
+        if not is_refused(outcome):
+            _sign_events(signing, options, host, records)
+        if conditions and options.assignments is not None:
+            has_pods = any(entry.get("binding") == KUBERNETES for entry in merged.options.assignments or ())
+            observed = outcome._replace(failure=outcome.failure or whole.failure, pending=whole.pending)
+            warnings += conditions.observe_holds(observed, has_pods)
+        events, note = _trimmed_events(rounds.first, options.origin, host, records)
+        if note:
+            outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
+    generation = merged.options.generation
+    finished = HoldsRun(
+        outcome,
+        partial=options.assignments is None,
+        first=rounds.first,
+        last=rounds.last,
+        events=signing.allowed(events) if root else _unjournaled_events(outcome, generation),
+        root=root,
+        signed=signing.done,
+        unsigned=signing.error,
+        dropped=count_dropped(host),
+        warnings=tuple(dict.fromkeys(warnings)),
+        is_stale=bool(older) and is_refused(outcome),
+    )
+    if not (finished.partial or options.origin.is_replay or is_refused(outcome)):
+        finished = _judged(finished, options, host, records)
+        _settle(finished, options, merged, rounds, host, records)
+    is_prelude = options.state == "absent" and options.writer == "inventory"  # see roles/releases.py
+    if generation != options.generation or is_prelude:  # this outcome does not cover that generation's holds
+        generation = None
+    return _with_observed_generation(finished, generation, host)
+
+
+def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: StateFiles) -> HoldsRun:
+    """Decide whether the pass fails a task that does not set `fail_on`."""
+    if options.fail_on is not None or options.is_spec:
+        return finished
+    outcome = finished.outcome
+    if finished.root and host.predicted:
+        return finished._replace(is_unmet=is_predicted_to_fail(outcome))
+    if not finished.root and finished.last and finished.last.held and not _failures(outcome):
+        outcome = outcome._replace(pending=(*outcome.pending, Pending("NotReady", NOT_COMPARED)))
+        return finished._replace(outcome=outcome, is_unmet=True)
+    return finished._replace(
+        is_unmet=bool(finished.unsigned) or is_unmet(outcome, options, finished.last, host, records)
+    )
+
+
+def _settle(
+    finished: HoldsRun, options: HoldsOptions, merged: Merged, rounds: _RecordRounds, host: Host, records: StateFiles
+) -> None:
+    """Update the record under the pass's lock, so that the agent never binds an assignment whose task has failed."""
+    if host.predicted or not merged.writers:
+        return
+    undone: set[str] = set()
+    if writer_of(options) == "task":
+        fails = finished.is_unmet or options.fail_on == "progressing"
+        undone = undone_names(finished.outcome, options, finished.last, rounds.failed, fails)
+    with suppress(StepFailed):  # the pass has reported that it cannot write the file
+        settle_record(merged, undone, finished.last.held if finished.last else merged.writers, records)
+
+
+def _admit_generation(options: HoldsOptions, records: StateFiles) -> None:
+    """Record a NodeSpec's generation. Raises Refused if a control plane's earlier specs do not allow the input."""
+    if not guard.may_have_control_plane(options, records):
+        return
+    from ..node_spec.generations import admit_holds
+    from ..node_spec.spec_record import admit
+
+    if guard.is_ordered_by_node(options):
+        admit_holds(options, records)
+    entries = [*(options.assignments or ()), *(options.rejected or ())]
+    admit("devices", [str(entry.get("allocation_id")) for entry in entries], options, records)
+
+
+def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: StateFiles) -> None:
+    signing.sign()
+    if options.assignments is not None:
+        accept_signing_key(options.signing_key, host, records)
+
+
+def _trimmed_events(
+    before: State | None, origin: Origin, host: Host, records: StateFiles
+) -> tuple[tuple[Event, ...], str]:
+    """Limit the journal after a pass. Return its events, and a note if any were dropped."""
+    events = visible_events(host)
+    # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
+    if before is None or {event.id for event in of_holds(events)} <= {event.id for event in before.events}:
+        return events, ""
+    if origin is not Origin.HELPER and records.is_from_first_release():  # 0.1.0 limited only the helper's journal
+        return events, ""
+    return trim(host, events)
+
+
+def _with_observed_generation(finished: HoldsRun, generation: int | None, host: Host) -> HoldsRun:
+    if finished.partial:
+        return finished
+    if is_refused(finished.outcome):  # refused options are not remembered
+        generation = None
+    try:
+        return finished._replace(observed=_observe(host, generation, state_of(finished)))
+    except StepFailed as error:
+        return finished._replace(outcome=finished.outcome._replace(notes=(*finished.outcome.notes, error.message)))
+
+
+def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> HoldsOptions:
+    """Return the options with atoms in place of aliases."""
+    if options.signed_spec is None:
+        options = options._replace(
+            assignments=resolve_aliases(options.assignments, host, lambda: deferred(read_cards, host), selections)
+        )
+    return options._replace(passthrough=resolve_passthrough(options.passthrough, host, selections))
+
+
+def _merge(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> tuple[Merged, Unit]:
+    """Return the input of all writers, and the unit that applies it, or else reports why the input is not accepted."""
+    if options.assignments is None:
+        return Merged(options), ACKNOWLEDGEMENT
+    options = _resolved(options, host, selections)
+    try:
+        held = read_holds(host, host.uid() == 0)
+        merged = merge_holds(options, held, records)
+        _refuse_too_many(merged.options, held)
+    except BcdError as error:
+        return Merged(options), UNIT._replace(check=partial(_raise, error))
+    if merged.others:
+        selections.current.update({**kept_selections(merged, selections.earlier()), **selections.current})
+        merged = merged._replace(options=_resolved(merged.options, host, selections))  # their GPUs may be new
+    unit = UNIT._replace(check=partial(_check, _as_ordered(options, merged), merged, held, records))
+    unit = unit.with_hook(_AwaitUnits(host, records))
+    if host.predicted:
+        return merged, unit
+    writers = {} if options.origin.is_replay else holds_part(records, merged.writers)
+    resets = guard.resets_generation(options)
+    return merged, remembering_holds(unit, merged.options, resets, records, selections, **writers)
+
+
+def _raise(error: BcdError, _given: dict[str, Any]) -> NoReturn:
+    raise error
+
+
+def _refuse_too_many(options: HoldsOptions, held: Collection[str]) -> None:
+    """Keep an account from filling the disk with one hold after another. The limit must not block a release."""
+    names = {entry["allocation_id"] for entry in options.assignments or ()}
+    has_too_many = len(names) > MAX_HELPER_ENTRIES and options.state == "present" and bool(names.difference(held))
+    others = max(len(options.passthrough or ()), len(options.instances or ()))
+    if options.origin is Origin.HELPER and (has_too_many or others > MAX_HELPER_ENTRIES):
+        raise Refused(
+            f"bcd helper accepts at most {MAX_HELPER_ENTRIES} holds or virtual machines on a host. Release some, or "
+            "run as root."
+        )
+
+
+def _as_ordered(options: HoldsOptions, merged: Merged) -> HoldsOptions:
+    """Return the merged options with the generation by which the run is ordered. Beside a NodeSpec, it has none."""
+    is_own = merged.options.generation == options.generation
+    return merged.options._replace(generation=options.generation if is_own else None)
+
+
+def _check(
+    ordered: HoldsOptions, merged: Merged, held: Collection[str], records: StateFiles, given: dict[str, Any]
+) -> Section:
+    """Return the section with its writers. Refuses an older generation that releases anything."""
+    section = check_assignments(given)
+    if guard.is_older(ordered, "devices", records):
+        guard.refuse_older_holds(ordered, held, records)
+    section = section._replace(from_spec=merged.written_by("spec"), guarded=merged.written_by("inventory", "task"))
+    has_slots = any(is_slot(device.id) for entry in section.assignments for device in entry.devices)
+    return section._replace(replicas=_replicas(records)) if has_slots and "slot_count" not in given else section
+
+
+def _replicas(records: StateFiles) -> int | None:
+    """Return the replicas of gpu-sharing that are in effect, or None if the host has no such unit."""
+    settings = records.before_waiting().get(GPU_SHARING) or records.applied().get(GPU_SHARING)
+    if not settings:
+        return None
+    from ...units.gpu_sharing.settings import check
+
+    return check(settings).replicas
+
+
+class _AwaitUnits(Hook):
+    """Adds what unfinished units will provide to new holds. That is read once, before the pass releases any hold."""
+
+    def __init__(self, host: Host, records: StateFiles) -> None:
+        self._host = host
+        self._records = records
+        self._awaited: Awaited | None = None
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if all(entry.allocation in observed.held for entry in settings.assignments):
+            return observed
+        if self._awaited is None:
+            from ...holds.awaited import read_awaited  # not for a converged pass
+
+            self._awaited = read_awaited(self._host, self._records, settings, observed)
+        return observed._replace(awaited=self._awaited)
+
+
+class _RecordRounds(Hook):
+    """Records the first and the last observed state of the holds, and every plan."""
+
+    def __init__(self) -> None:
+        self.first: State | None = None
+        self.last: State | None = None
+        self.plans: list[Plan] = []
+        self.failed: set[str] = set()  # the step groups
+
+    def watching(self, unit: Unit) -> Unit:
+        """Return the unit with this hook. Only its planner learns which step groups have failed."""
+
+        def plan(settings: Any, observed: Any, history: History) -> Plan:
+            self.failed = set(history.failed)
+            return unit.plan(settings, observed, history)
+
+        return unit._replace(plan=plan).with_hook(self)
+
+    def after_probe(self, settings: Any, observed: Any) -> Any:
+        if isinstance(observed, State):  # an acknowledgement reads only the journal
+            if self.first is None:
+                self.first = observed
+            self.last = observed
+        return observed
+
+    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
+        self.plans.append(plan)
+
+
+def _with_earlier_plans(outcome: Outcome, plans: list[Plan]) -> Outcome:
+    """Add the notes of earlier plans, and keep each assignment's first failure reason.
+
+    The first reason is the one in the event. A later plan sees later binds and may find another.
+    """
+    notes = tuple(dict.fromkeys((*(note for plan in plans for note in plan.notes), *outcome.notes)))
+    first_failures: dict[str, dict[str, str]] = {}
+    for plan in plans:
+        for failure in plan.extra_results.get("failures", ()):
+            first_failures.setdefault(failure["allocation_id"], failure)
+    failures = [first_failures.get(failure["allocation_id"], failure) for failure in _failures(outcome)]
+    found = {**outcome.extra_results, "failures": failures} if failures else outcome.extra_results
+    return outcome._replace(notes=notes, extra_results=found)
+
+
+def _unjournaled_events(outcome: Outcome, generation: int | None) -> tuple[Event, ...]:
+    """Return events for the failures when no journal can be written. Their ids are stable across runs."""
+
+    return tuple(
+        event(failure["allocation_id"], generation or 0, failure["reason"], failure["message"])
+        for failure in _failures(outcome)
+    )
+
+
+def state_of(finished: HoldsRun) -> str:
+    """Return PROGRESSING while a retry may help, FAILED if an assignment or step failed, and otherwise CONVERGED."""
+    failure = finished.outcome.failure
+    if finished.outcome.pending or finished.unsigned or (failure is not None and failure.retryable):
+        return summary.PROGRESSING
+    if failure is not None or _failures(finished.outcome):
+        return summary.FAILED
+    return summary.PROGRESSING if finished.outcome.differs else summary.CONVERGED
+
+
+def _failures(outcome: Outcome) -> list[dict[str, str]]:
+    return list(outcome.extra_results.get("failures", ()))
+
+
+def _message(finished: HoldsRun) -> str:
+    """Return one line with every failed assignment and everything else that is not converged."""
+    texts = [f"{failure['allocation_id']}: {failure['message']}" for failure in _failures(finished.outcome)]
+    if finished.outcome.failure is not None:
+        texts.append(finished.outcome.failure.message)
+    if finished.unsigned:
+        texts.append(finished.unsigned)
+    texts += [wait.message for wait in finished.outcome.pending]
+    left = [step.action for step in finished.outcome.steps if not step.done]
+    if left and not texts:
+        texts = [summary.describe_steps_left(left)]
+    return summary.join_messages(dict.fromkeys(texts))
+
+
+def _observe(host: Host, generation: int | None, state: str) -> int | None:
+    """Record the generation unless the section is still progressing, and return the recorded one."""
+    recorded = read_observed(host)
+    if generation is None or state == summary.PROGRESSING or generation == recorded or host.predicted:
+        return recorded
+    try:
+        FILE.save(host, generation)
+    except BcdError:  # the next pass tries again
+        return recorded
+    return generation
+
+
+def read_observed(host: Host) -> int | None:
+    """Return the observed generation, or None if there is none or it cannot be read."""
+    try:
+        text = host.read(OBSERVED)
+    except (StepFailed, NotKnownYet):
+        return None
+    return None if text is None else FILE.parse(text)
+
+
+def report(finished: HoldsRun) -> dict[str, Any]:
+    """Return the result keys. With `msg`, the task fails."""
+    outcome = finished.outcome
+    result: dict[str, Any] = dict(render(outcome._replace(extra_results={})))
+    if not (finished.broken or is_refused(outcome)):
+        result.pop("msg", None)
+    if finished.unsigned:
+        result.update(reason="StepFailed", retryable=True)
+    if not finished.root:
+        result.update(changed=False, diff=[], notes=[*result["notes"], AS_ROOT])
+    state = state_of(finished)
+    result["changed"] = result["changed"] or finished.signed
+    result["state"] = state.lower()
+    # State files are of no use in a diff.
+    diff = [entry for entry in result["diff"] if not entry["after_header"].startswith(STATE + "/")]
+    result["diff"] = [_hide_env_values(entry) for entry in diff]
+    result["events"] = [_event(event) for event in finished.events]
+    if finished.dropped:
+        result["journal"] = {"waiting": len(finished.events), "dropped": finished.dropped}
+    if finished.agent is not None:
+        result["agent"] = finished.agent
+    if finished.is_unapplied is not None:
+        result["unapplied"] = finished.is_unapplied
+    if not finished.partial:
+        result.update(_section(finished, state, result["conditions"]))
+    if finished.is_unmet:
+        result["msg"] = result["section"]["message"]
+    return result
+
+
+def _section(finished: HoldsRun, state: str, conditions: list[dict[str, str]]) -> dict[str, Any]:
+    return {
+        **_allocation_changes(finished),
+        "holds": _holds(finished),
+        "failures": _failures(finished.outcome),
+        "section": {
+            "state": state,
+            "message": _message(finished),
+            "observed_generation": finished.observed,
+            "conditions": conditions,
+            **({"reason": STALE_GENERATION} if finished.is_stale else {}),
+        },
+    }
+
+
+def _holds(finished: HoldsRun) -> list[dict[str, Any]]:
+    """Return the holds after the run, or in check mode before it."""
+    done = any(step.done for step in finished.outcome.steps)
+    state = finished.last if done else finished.first
+    if state is None:
+        return []
+    return [_hold(held) for held in state.held.values()]
+
+
+def _hold(held: Held) -> dict[str, Any]:
+    entry: dict[str, Any] = {
+        "allocation_id": held.allocation,
+        "binding": held.binding,
+        "devices": [device.id for device in held.devices],
+        "generation": held.generation,
+    }
+    if held.error:
+        entry.update(binding=None, generation=None)
+    return entry
+
+
+def _hide_env_values(entry: Mapping[str, str]) -> dict[str, str]:
+    """Return a diff entry with the values of an assignment's `env` hidden."""
+
+    if not entry["after_header"].startswith(ENV_FILES + "/"):
+        return dict(entry)
+    return {**entry, **{key: "".join(map(_hide_env_value, entry[key].splitlines(True))) for key in ("before", "after")}}
+
+
+def _hide_env_value(line: str) -> str:
+
+    key, equals, _value = line.partition("=")
+    return line if key in RESERVED_VARIABLES or not equals else f"{hide_value(line)}\n"
+
+
+def _event(event: Event) -> dict[str, str]:
+    fields = {"id": event.id, "type": event.type, "body": event.body}
+    return {**fields, "signature": event.signature, "key_id": event.key_id} if event.signature else fields
+
+
+def _allocation_changes(finished: HoldsRun) -> dict[str, list[str]]:
+    """Return the allocations that the run bound, kept and released, and those whose release waits.
+
+    A bind or release that an earlier pass began counts for the pass that completes it.
+    """
+    first = finished.first
+    last = finished.last if finished.root else finished.first
+    if first is None or last is None:
+        return {"bound": [], "kept": [], "released": [], "releasing": []}
+    before, after = ({name for name, held in state.held.items() if held.state == BOUND} for state in (first, last))
+    reported = {event.id for event in first.events}
+    newly_released = {
+        event.allocation for event in last.events if event.type == "AllocationReleased" and event.id not in reported
+    }
+    waiting = {release.allocation for release in last.releases}
+    gone = {name for name in first.held if name not in last.held} - waiting
+    edited = after & before & newly_released
+    return {
+        "bound": sorted((after - before) | edited),
+        "kept": sorted((after & before) - edited),
+        "released": sorted(gone | (newly_released - edited)),
+        "releasing": sorted(waiting),
+    }

@@ -1,0 +1,242 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Merge one writer's assignments into those that the host has accepted from all. writers.py has the rules.
+
+The input is split into named entries: an allocation, a passed-through GPU, a virtual machine, or one of the other
+options. An entry belongs to the writer that listed it last, and one from an earlier release to nobody. A hold keeps its
+writer until it is gone, so a hold that has neither an entry nor a writer was never meant to be released.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, NamedTuple
+
+from ...engine.settings import wire_settings
+from ...engine.state_files import StateFiles
+from ...errors import Refused
+from ...formats.text import join_first
+from ...holds.assignment import ALLOCATION, FIELDS, Assignment, check, passthrough_name
+from ...holds.edits import changed_keys
+from ...holds.state import Held
+from ..option_records import from_kept, kept_part
+from ..options import HoldsOptions, Writer
+from ..writers import hold_writers, holds_part, writer_of
+
+LISTS: dict[str, Callable[[Mapping[str, Any]], str]] = {
+    "assignments": lambda entry: entry["allocation_id"],
+    "rejected": lambda entry: entry["allocation_id"],
+    "passthrough": lambda entry: passthrough_name(entry["gpu"]),
+    "instances": lambda entry: f"instance {entry['id']}",
+}
+OTHER_OPTIONS = ("max_cdi_version", "slot_count", "signing_key", "node_id")
+
+
+class Entry(NamedTuple):
+    """An item of a list, or the value of another option."""
+
+    option: str
+    value: Any
+
+    @property
+    def is_hold(self) -> bool:
+        return self.option in ("assignments", "rejected")
+
+
+class Merged(NamedTuple):
+    """The options of all writers, and the writer of each entry and of each hold that is leaving.
+
+    `others` are the entries and holds for which the run does not answer. `earlier` and `earlier_writers` are those
+    before the run.
+    """
+
+    options: HoldsOptions
+    writers: Mapping[str, Writer] = {}
+    others: frozenset[str] = frozenset()
+    earlier: Mapping[str, Entry] = {}
+    earlier_writers: Mapping[str, Writer] = {}
+    warning: str = ""
+
+    def written_by(self, *writers: Writer) -> frozenset[str]:
+        """Return the names that these writers have."""
+        return frozenset(name for name, writer in self.writers.items() if writer in writers)
+
+
+def merge_holds(options: HoldsOptions, held: Mapping[str, Held], records: StateFiles) -> Merged:
+    """Return the input with what other writers keep. Its aliases must be resolved. Raises Refused."""
+    if options.origin.is_replay and options.signed_spec is None:
+        return Merged(options, hold_writers(records))
+    given = _checked_entries(options)
+    if options.is_spec:  # its other options come from the role's variables
+        writers: dict[str, Writer] = {name: "spec" if entry.is_hold else "inventory" for name, entry in given.items()}
+        return Merged(options, {**writers, **dict.fromkeys(held, "spec")})
+
+    accepted = from_kept(HoldsOptions, records.accepted_input().get("devices", {}))
+    earlier, earlier_writers = _read_entries(accepted, held, records)
+    of_spec = {name for name in earlier if earlier_writers.get(name) == "spec"}
+    protected = set() if options.take_over else of_spec
+    _refuse_changes(options, given, {name: earlier[name] for name in protected})
+    removed = _removed_names(options, given, earlier, earlier_writers, held) - protected
+    if options.state == "absent":
+        given = {name: entry for name, entry in given.items() if entry.option not in LISTS}
+    else:
+        removed |= of_spec - protected
+    own = {name: entry for name, entry in given.items() if name not in protected}
+    entries = {name: entry for name, entry in earlier.items() if name not in removed}
+    # An inventory's order decides between its own holds. A task's holds queue behind those that are there.
+    entries = {**own, **entries, **own} if options.writer == "inventory" else {**entries, **own}
+    entries = {name: entries[name] for name in sorted(entries, key=lambda name: name not in protected)}
+    writers = {**earlier_writers, **dict.fromkeys((*own, *removed), writer_of(options))}
+
+    merged = _with_entries(options, entries)
+    if protected:
+        merged = merged._replace(generation=accepted.generation, complete=accepted.complete)
+    elif options.generation is None and entries.keys() - own.keys():
+        merged = merged._replace(generation=accepted.generation)
+    return Merged(
+        merged,
+        {name: writer for name, writer in writers.items() if name in entries or name in held},
+        frozenset({*entries, *held} - {*given, *removed}),
+        earlier,
+        earlier_writers,
+        _kept_warning(options, protected - given.keys(), [name for name in held if name not in writers]),
+    )
+
+
+def _checked_entries(options: HoldsOptions) -> dict[str, Entry]:
+    """Check the input by itself, so that an error has its own positions. Raises Refused."""
+    checked = options
+    if options.state == "absent":
+        if options.is_spec:
+            raise Refused("A NodeSpec takes no state: absent. It releases every hold that it lacks.")
+        for entry in options.assignments or ():
+            if not ALLOCATION.fullmatch(str(entry.get("allocation_id") or "")):
+                name = entry.get("allocation_id")
+                raise Refused(f"Invalid allocation_id {name!r}: use up to 80 letters, digits or underscores.")
+        checked = options._replace(assignments=[])
+    check(wire_settings(FIELDS, checked._asdict()))
+    return _to_entries(options)
+
+
+def _read_entries(
+    accepted: HoldsOptions, held: Mapping[str, Held], records: StateFiles
+) -> tuple[dict[str, Entry], dict[str, Writer]]:
+    """Return the accepted entries, with one for each hold that the record lacks, and their writers."""
+    entries = _to_entries(accepted)
+    writers = hold_writers(records)
+    if accepted.complete and not writers:  # release 1.3.0 did not record what a spec had brought
+        writers = {name: "spec" for name, entry in entries.items() if entry.is_hold}
+    for name, hold in held.items():
+        if name not in entries and name not in writers and not hold.error:
+            entries[name] = Entry("assignments", _to_assignment(hold))
+    return entries, writers
+
+
+def _removed_names(
+    options: HoldsOptions,
+    given: Mapping[str, Entry],
+    earlier: Mapping[str, Entry],
+    writers: Mapping[str, Writer],
+    held: Collection[str],
+) -> set[str]:
+    """Return the entries and holds that go, unless the input lists them or a NodeSpec has brought them."""
+    if options.state == "absent":
+        return {name for name, entry in given.items() if entry.option in LISTS}
+    if options.exclusive:
+        return {*earlier, *held}
+    if options.writer != "inventory":
+        return set()
+    never_bound = {name for name, entry in earlier.items() if entry.is_hold}.difference(held, writers)
+    return never_bound.union(name for name, writer in writers.items() if writer == "inventory")
+
+
+def _refuse_changes(options: HoldsOptions, given: Mapping[str, Entry], of_spec: Mapping[str, Entry]) -> None:
+    names = [name for name in given if name in of_spec]
+    if options.state == "present":
+        names = [name for name in names if _differs(given[name], of_spec[name])]
+    if names:
+        raise Refused(
+            f"A NodeSpec has brought {join_first(names, 5)}, so no other input may edit or release that. Send a newer "
+            "spec. If the host has left its control plane, set take_over for one run."
+        )
+
+
+def _differs(given: Entry, accepted: Entry) -> bool:
+    if "rejected" in (given.option, accepted.option):
+        return True
+    return bool(changed_keys(_parse(accepted), _parse(given)))
+
+
+def _parse(entry: Entry) -> Assignment:
+    return check(wire_settings(FIELDS, {"assignments": [entry.value]})).assignments[0]
+
+
+def _kept_warning(options: HoldsOptions, of_spec: Collection[str], unowned: Collection[str]) -> str:
+    if options.exclusive and of_spec:
+        return (
+            f"Keeping the holds of a NodeSpec: {join_first(sorted(of_spec), 5)}. To release them, send a newer spec. "
+            "If the host has left its control plane, set take_over for one run."
+        )
+    if options.writer == "inventory" and unowned:
+        return (
+            f"Keeping the holds that an earlier release bound, and no input has listed since: {join_first(unowned, 5)}"
+            ". Run the play that lists them, or release them with cdi_holds and state: absent."
+        )
+    return ""
+
+
+def _to_entries(options: HoldsOptions) -> dict[str, Entry]:
+    values = options._asdict()
+    entries = {name(item): Entry(option, item) for option, name in LISTS.items() for item in values[option] or ()}
+    others = {f"option {option}": Entry(option, values[option]) for option in OTHER_OPTIONS}
+    return {**entries, **{name: entry for name, entry in others.items() if entry.value is not None}}
+
+
+def _with_entries(options: HoldsOptions, entries: Mapping[str, Entry]) -> HoldsOptions:
+    values: dict[str, Any] = {**dict.fromkeys((*LISTS, *OTHER_OPTIONS)), "assignments": []}
+    for option, value in entries.values():
+        if option not in LISTS:
+            values[option] = value
+        elif values[option] is None:
+            values[option] = [value]
+        else:
+            values[option].append(value)
+    return options._replace(**values)
+
+
+def _to_assignment(held: Held) -> dict[str, Any]:
+    return {
+        "allocation_id": held.allocation,
+        "reservation_id": held.reservation,
+        "binding": held.binding,
+        "devices": [device._asdict() for device in held.devices],
+        "limits": None if held.limits is None else held.limits._asdict(),
+        "env": list(held.env),
+    }
+
+
+def kept_selections(merged: Merged, earlier: Mapping[str, Mapping[str, str]]) -> dict[str, dict[str, str]]:
+    """Return the selections of other writers' entries, which have GPUs in place of their selectors."""
+    entries = [merged.earlier[name] for name in merged.others if name in merged.earlier]
+    owners = {f"hold {entry.value['allocation_id']}" for entry in entries if entry.is_hold}
+    owners |= {f"guest {entry.value['instance']}" for entry in entries if entry.option == "passthrough"}
+    return {key: dict(gpus) for key, gpus in earlier.items() if key.rpartition(" ")[0] in owners}
+
+
+def settle_record(merged: Merged, undone: Collection[str], held: Collection[str], records: StateFiles) -> None:
+    """Forget the writers of released holds, and give the `undone` names their earlier entries. Raises StepFailed."""
+    entries = _to_entries(merged.options)
+    writers = dict(merged.writers)
+    for name in undone:
+        if name not in merged.earlier:  # if its bind has begun, the next pass releases it
+            entries.pop(name, None)
+            continue
+        entries[name] = merged.earlier[name]
+        writers.pop(name, None)
+        if name in merged.earlier_writers:
+            writers[name] = merged.earlier_writers[name]
+    parts = holds_part(records, {name: writer for name, writer in writers.items() if name in entries or name in held})
+    if undone:
+        parts["devices"] = kept_part(_with_entries(merged.options, entries))
+    records.save_accepted_input(**parts)

@@ -1468,12 +1468,20 @@ releases:
     changes:
       breaking_changes:
         - '**If 1.4.0 has patched your hosts**, some may lack updates although ``status``
-          shows them as patched. Follow "Check the patch dates" in ``docs/upgrading.md``.
-          A host now becomes overdue if a conflict, bcd''s lock on the kernel, a boot
+          shows them as patched. This preview ignores the recorded dates: ``ansible-playbook
+          -i gpus.yml bettercompute.bcd.patch --check --diff -e bcd_reboot_update_system=true
+          -e bcd_patch_since=$(date -u +%FT%TZ)``. It shows no updates for a host that
+          is skipped, waits or fails. Apply its fixes, and run ``patch``. A timer catches
+          up next month, or at once if you set ``bcd_patch_since`` for that host. A
+          host now becomes overdue if a conflict, bcd''s lock on the kernel, a boot
           into an old kernel or an update of only the driver leaves it without updates.'
         - '**If a timer or an AWX schedule patches with** ``reboot``, it keeps working.
-          Before you use ``patch``, follow "Move a timer to patch" in ``docs/upgrading.md``,
-          or hosts may reboot twice. An AWX project needs ``docs/awx-project/patch.yml``.'
+          Move it before you use ``patch``, or hosts may reboot twice: delete ``bcd_reboot_request``
+          and ``-e bcd_reboot_request=...``, set ``bcd_maintenance_unattended: true``,
+          and run ``patch`` from the service. On AWX, copy ``docs/awx-project/patch.yml``,
+          and move the schedule to the template ``bcd patch``. ``patch`` turns on
+          ``bcd_reboot_update_system``, ``bcd_reboot_update_driver`` and ``bcd_maintenance_restart_workloads``,
+          so set those that you do not want to false.'
         - '**If a timer''s failure alerts you**, expect one when a host has been drained
           and idle for a day. A mirror''s outage fails the run only after a day. A
           failed host is tested again daily and after a boot, instead of in every

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands of docs/upgrading.md, on the timer of release 1.4.0 and on hosts that this release has patched."""
+"""The commands of the porting guides, on the timer of release 1.4.0 and on hosts that this release has patched."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ import time
 
 import pytest
 
-from tests.manual import commands, texts
+from tests.compat.manuals import porting_guide
 from tests.sim.few_hosts import build
 from tests.sim.marks import in_namespace
 from tests.sim.test_patch import NEW, OUTDATED, reboots
@@ -35,7 +35,8 @@ def test_the_service_runs_patch_with_the_sites_options(release, tmp_path):
     released = (release.source / "docs/examples/systemd/bcd-patch.service").read_text()
     service = tmp_path / "bcd-patch.service"
     service.write_text(released.replace("%%m)", "%%m) --forks 20"))
-    [[*sed, _path]] = commands("upgrading: Move a timer to patch", "sed")
+    [command] = re.findall("``(sed .*?bcd-patch.service)``", porting_guide(release.source))
+    *sed, _path = shlex.split(command)
 
     subprocess.run([*sed, service], check=True)
 
@@ -63,7 +64,7 @@ def test_wrongly_counted_hosts_are_found_and_only_the_chosen_one_reboots_again(r
     save(tmp_path, {"group_vars/all.yml": RECIPE, "host_vars/omitted-01.yml": only_tasks, "tasks.yml": "- ping:\n"})
     release.play("reboot", hosts.inventory, "-e", time.strftime("bcd_reboot_request=%Y-%m"))
 
-    [command] = texts("upgrading: Check the patch dates", "sh")
+    [command] = re.findall("``(ansible-playbook [^`]*bcd_patch_since[^`]*)``", porting_guide(release.source))
     _option, _inventory, playbook, *options = arguments_of(command)
     preview = text_of(hosts.play(playbook.removeprefix("bettercompute.bcd."), *options))
 

@@ -4,6 +4,114 @@
 ---
 requires_ansible: ">=2.16.0"
 plugin_routing:
+  filter:
+    # The inventories that AWX has synced from a FleetConfig contain this name.
+    host_units:
+      redirect: bettercompute.bcd._host_units
+    awx_problem:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.awx_setup.
+    awx_step:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.awx_setup.
+    fleet_report:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.plan or status, with bcd_report_dir.
+    fleet_report_page:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.plan or status, with bcd_report_dir.
+    from_host_section:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Give the section to host_section or host_plan as wire_units.
+    hosts_that_hold:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.converge.
+    layout_waits:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: The modules host_section and host_plan report the wait in their results.
+    plan_verdict:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.plan.
+    reboot_elsewhere:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot.
+    reboot_end:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot.
+    reboot_plan:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot.
+    reboot_stays_up:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot.
+    reboot_turns:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot.
+    rollout_assess:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
+    rollout_obstacle:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
+    rollout_pass:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
+    rollout_plan:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
+    rollout_report:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
+    signed_body:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the lookup bettercompute.bcd.converge_units for a signed spec's units.
+    to_host_section:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Give the mapping to host_section or host_plan as units.
+    unit_tags:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: It has no successor.
+  lookup:
+    # The inventories that AWX has synced from a FleetConfig contain this name.
+    host_labels:
+      redirect: bettercompute.bcd._host_labels
+    check_vars:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: It has no successor. The roles and playbooks check their own variables.
+    program:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the role bettercompute.bcd.bcd_program.
+    role_var:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the lookup bettercompute.bcd.converge_units for units, and ansible.builtin.vars otherwise.
+    rollout_options:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.rollout.
   # For the AWX inventory sync, which must fail in an image without this collection
   inventory:
     _ini:

@@ -15,7 +15,7 @@
     - name: Check bcd_adopt_file
       run_once: true # noqa: run-once[task] The task that uses it runs once.
       ansible.builtin.assert:
-        that: lookup('bettercompute.bcd.check_vars', 'bcd_adopt_file')
+        that: lookup('bettercompute.bcd._check_vars', 'bcd_adopt_file')
         quiet: true
 
     - name: Gather the settings

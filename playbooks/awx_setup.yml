@@ -22,7 +22,7 @@
     - name: Check the variables
       ansible.builtin.assert:
         that: >-
-          lookup('bettercompute.bcd.check_vars',
+          lookup('bettercompute.bcd._check_vars',
                  booleans=['bcd_awx_validate_certs', 'bcd_awx_become', 'bcd_awx_drift_enabled', 'bcd_awx_rollout',
                            'bcd_awx_node_specs'],
                  *query('ansible.builtin.varnames', '^bcd_awx_'))

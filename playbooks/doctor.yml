@@ -17,7 +17,7 @@
     - name: Check bcd_doctor_fail_on
       ansible.builtin.assert:
         that:
-          - lookup('bettercompute.bcd.check_vars', 'bcd_doctor_fail_on', 'bcd_doctor_capture_dir')
+          - lookup('bettercompute.bcd._check_vars', 'bcd_doctor_fail_on', 'bcd_doctor_capture_dir')
           - bcd_doctor_fail_on | default('failure', true) in ['failure', 'warning', 'never']
         fail_msg: "Invalid bcd_doctor_fail_on '{{ bcd_doctor_fail_on | default }}': use failure, warning or never."
         quiet: true

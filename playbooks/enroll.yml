@@ -24,7 +24,7 @@
     - name: Check the variables
       ansible.builtin.assert:
         that: >-
-          lookup('bettercompute.bcd.check_vars', 'bcd_helper_state', 'bcd_agent_state', 'bcd_device_plugin_state',
+          lookup('bettercompute.bcd._check_vars', 'bcd_helper_state', 'bcd_agent_state', 'bcd_device_plugin_state',
                  role='bcd_config', booleans=['bcd_enroll_helper', 'bcd_enroll_agent'])
         quiet: true
 

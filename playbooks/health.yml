@@ -16,7 +16,8 @@
     - name: Check the variables
       ansible.builtin.assert:
         that:
-          - lookup('bettercompute.bcd.check_vars', 'bcd_health_fail_on', 'bcd_health_clear', 'bcd_health_expected_gpus')
+          - lookup('bettercompute.bcd._check_vars', 'bcd_health_fail_on', 'bcd_health_clear',
+                   'bcd_health_expected_gpus')
           - bcd_health_fail_on | default('reset', true) in ['reset', 'reboot', 'replace', 'never']
         fail_msg: >-
           Invalid bcd_health_fail_on '{{ bcd_health_fail_on | default }}': use reset, reboot, replace or never.

@@ -16,7 +16,7 @@
     # It registers bcd_discovery, bcd_plan and bcd_devices_plan, and fails no host, so that the report has them all.
     - name: Plan the host's units and device holds
       # With --tags <unit>, the action narrows `only` and leaves out the holds.
-      tags: &bcd_plan_tags "{{ 'always' if ansible_run_tags | bettercompute.bcd.unit_tags else 'untagged' }}"
+      tags: &bcd_plan_tags "{{ 'always' if ansible_run_tags | bettercompute.bcd._unit_tags else 'untagged' }}"
       bettercompute.bcd._plan:
       check_mode: true
       register: bcd_planned

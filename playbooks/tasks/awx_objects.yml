@@ -8,7 +8,7 @@
 - name: Look up the objects
   ansible.builtin.uri:
     url: "{{ bcd_awx_base_url }}{{ bcd_awx_call.path }}"
-  loop: "{{ (bcd_awx_level | bettercompute.bcd.awx_step(bcd_awx_ids)).looks }}"
+  loop: "{{ (bcd_awx_level | bettercompute.bcd._awx_step(bcd_awx_ids)).looks }}"
   loop_control:
     loop_var: bcd_awx_call
   check_mode: false
@@ -18,7 +18,7 @@
 
 - name: Check the lookups
   vars:
-    bcd_awx_problem: "{{ bcd_awx_lookups | bettercompute.bcd.awx_problem }}"
+    bcd_awx_problem: "{{ bcd_awx_lookups | bettercompute.bcd._awx_problem }}"
   ansible.builtin.assert: &stop
     that: bcd_awx_problem == ''
     fail_msg: "{{ bcd_awx_problem }}"
@@ -30,7 +30,7 @@
     method: POST
     body: "{{ bcd_awx_call.body }}"
     status_code: [200, 201]
-  loop: "{{ (bcd_awx_level | bettercompute.bcd.awx_step(bcd_awx_ids, bcd_awx_lookups)).creations }}"
+  loop: "{{ (bcd_awx_level | bettercompute.bcd._awx_step(bcd_awx_ids, bcd_awx_lookups)).creations }}"
   loop_control:
     loop_var: bcd_awx_call
   when: not ansible_check_mode
@@ -40,13 +40,13 @@
 
 - name: Check that the objects were created
   vars:
-    bcd_awx_problem: "{{ bcd_awx_created | bettercompute.bcd.awx_problem }}"
+    bcd_awx_problem: "{{ bcd_awx_created | bettercompute.bcd._awx_problem }}"
   ansible.builtin.assert: *stop
 
 - name: Read the surveys
   ansible.builtin.uri:
     url: "{{ bcd_awx_base_url }}{{ bcd_awx_call.path }}"
-  loop: "{{ (bcd_awx_level | bettercompute.bcd.awx_step(bcd_awx_ids, bcd_awx_lookups, bcd_awx_created)).surveys }}"
+  loop: "{{ (bcd_awx_level | bettercompute.bcd._awx_step(bcd_awx_ids, bcd_awx_lookups, bcd_awx_created)).surveys }}"
   loop_control:
     loop_var: bcd_awx_call
   check_mode: false
@@ -56,13 +56,13 @@
 
 - name: Check that the surveys were read
   vars:
-    bcd_awx_problem: "{{ bcd_awx_surveys | bettercompute.bcd.awx_problem }}"
+    bcd_awx_problem: "{{ bcd_awx_surveys | bettercompute.bcd._awx_problem }}"
   ansible.builtin.assert: *stop
 
 - name: Compute the updates
   ansible.builtin.set_fact:
     bcd_awx_found: >-
-      {{ bcd_awx_level | bettercompute.bcd.awx_step(bcd_awx_ids, bcd_awx_lookups, bcd_awx_created, bcd_awx_surveys) }}
+      {{ bcd_awx_level | bettercompute.bcd._awx_step(bcd_awx_ids, bcd_awx_lookups, bcd_awx_created, bcd_awx_surveys) }}
   no_log: true
 
 - name: Update the objects
@@ -81,7 +81,7 @@
 
 - name: Check that the objects were updated
   vars:
-    bcd_awx_problem: "{{ bcd_awx_sent | bettercompute.bcd.awx_problem }}"
+    bcd_awx_problem: "{{ bcd_awx_sent | bettercompute.bcd._awx_problem }}"
   ansible.builtin.assert: *stop
 
 - name: Report the changes

@@ -15,7 +15,7 @@
 
 - name: Check that the nodes were listed
   vars:
-    bcd_awx_problem: "{{ bcd_awx_extra_nodes | bettercompute.bcd.awx_problem('list the workflow nodes') }}"
+    bcd_awx_problem: "{{ bcd_awx_extra_nodes | bettercompute.bcd._awx_problem('list the workflow nodes') }}"
   ansible.builtin.assert:
     that: bcd_awx_problem == ''
     fail_msg: "{{ bcd_awx_problem }}"
@@ -36,7 +36,7 @@
 
 - name: Check that the nodes were deleted
   vars:
-    bcd_awx_problem: "{{ bcd_awx_removed | bettercompute.bcd.awx_problem('remove a node of the workflow') }}"
+    bcd_awx_problem: "{{ bcd_awx_removed | bettercompute.bcd._awx_problem('remove a node of the workflow') }}"
   ansible.builtin.assert:
     that: bcd_awx_problem == ''
     fail_msg: "{{ bcd_awx_problem }}"

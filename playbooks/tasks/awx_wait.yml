@@ -34,7 +34,7 @@
 
 - name: Check that the sync started
   vars:
-    bcd_awx_problem: "{{ bcd_awx_sync | bettercompute.bcd.awx_problem('sync the project') }}"
+    bcd_awx_problem: "{{ bcd_awx_sync | bettercompute.bcd._awx_problem('sync the project') }}"
   ansible.builtin.assert:
     that: bcd_awx_problem == ''
     fail_msg: "{{ bcd_awx_problem }}"
@@ -58,7 +58,7 @@
   ansible.builtin.assert:
     that: bcd_awx_status == 'successful'
     fail_msg: >-
-      {{ bcd_awx_project | bettercompute.bcd.awx_problem('read the project')
+      {{ bcd_awx_project | bettercompute.bcd._awx_problem('read the project')
          or 'AWX did not sync the project from '
          ~ bcd_awx_project.json.scm_url | regex_replace('//[^/@]*@', '//')
          ~ '. Its status is ' ~ bcd_awx_status ~ '. Check the output of its last sync'

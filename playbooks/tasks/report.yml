@@ -9,7 +9,7 @@
 - name: Check the report variables
   run_once: true # noqa: run-once[task] The next task, which uses these variables, runs once.
   ansible.builtin.assert:
-    that: lookup('bettercompute.bcd.check_vars', 'bcd_report_dir', 'bcd_report_keep')
+    that: lookup('bettercompute.bcd._check_vars', 'bcd_report_dir', 'bcd_report_keep')
     quiet: true
 
 - name: Write the report

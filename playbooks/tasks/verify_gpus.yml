@@ -7,7 +7,7 @@
 - name: Check the verification variables
   ansible.builtin.assert:
     that: >-
-      lookup('bettercompute.bcd.check_vars', 'bcd_verify_expected_gpus', 'bcd_verify_timeout', 'bcd_verify_dcgm_level',
+      lookup('bettercompute.bcd._check_vars', 'bcd_verify_expected_gpus', 'bcd_verify_timeout', 'bcd_verify_dcgm_level',
              'bcd_verify_dcgm_timeout', 'bcd_verify_skip', 'bcd_verify_fail_on', 'bcd_verify_require',
              'bcd_verify_expected_rdma_ports', 'bcd_verify_expected_rdma_rate')
     quiet: true

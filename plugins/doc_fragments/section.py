@@ -39,7 +39,6 @@ options:
   wire_units:
     description:
       - The section in the control plane's wire format, as an alternative to O(units).
-        P(bettercompute.bcd.to_host_section#filter) produces this format.
       - It is parsed strictly. Names must be spelled like V(kernel-modules) and V(perNuma), and values must have the
         exact type.
       - A duplicate unit fails the whole section. A duplicate key, C(NaN) or trailing text in the settings fails that

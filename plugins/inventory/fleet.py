@@ -20,8 +20,8 @@ description:
     letters and digits become C(_). The group C(bcd_mig_gate) has the hosts that take their pool's MIG layout.
   - Sets C(bcd_pool), C(bcd_site), C(bcd_class), C(bcd_pool_config), C(bcd_profile_config), C(bcd_fleet_labels),
     C(bcd_converge_units) and C(bcd_converge_site) for each host of a pool. A host variable overrides any of them.
-  - A C(when) in a profile also sees labels that are discovered on the host, such as C(cpu.vendor) and C(gpu.count). See
-    P(bettercompute.bcd.host_labels#lookup). C(select) sees only typed labels.
+  - A C(when) in a profile also sees labels that are discovered on the host, such as C(cpu.vendor) and C(gpu.count).
+    A typed label wins over a discovered one. C(select) sees only typed labels.
   - A key of C(hosts) may be an Ansible host range, such as C(gpu-[01:04]). Its value holds ordinary host variables.
   - A pool's C(overrides) are merged over its units, and a host's C(bcd_converge_overrides) over the result.
   - The value of a setting or label may be a template, which is rendered with each host's variables. It cannot be a
@@ -38,6 +38,21 @@ notes:
   - To read files without O(plugin), list this plugin before C(yaml) in C(enable_plugins), as the collection's
     C(ansible.cfg) does. Otherwise the C(yaml) plugin claims them. A C(.json) file always needs this.
   - Nothing is cached.
+  - C(cpu.vendor) is V(intel), V(amd) or V(hygon), or on Arm the designer of the cores, such as V(arm), V(ampere) or
+    V(nvidia). C(cpu.arch) is what C(uname -m) prints.
+  - C(cpu.count) and C(cpu.isolated) count the online and the isolated CPUs. Do not make the C(cpu) unit depend on the
+    latter, which it changes. C(numa.nodes) counts the nodes that have both CPUs and memory.
+  - C(os.id) and C(os.version) are C(ID) and C(VERSION_ID) of os-release. C(os.family) is V(debian), V(rhel), V(fedora)
+    or V(suse), and is missing for other distributions.
+  - C(gpu.count) counts the NVIDIA GPUs on the PCI bus. C(gpu.product) is the name of a data center GPU, such as
+    V(NVIDIA-H100-80GB-HBM3), and C(gpu.device) is the PCI device ID, such as V(0x2330). Both are missing without GPUs,
+    and unknown if the GPUs differ. Installing a driver, enabling MIG or binding a GPU to vfio-pci changes no label.
+  - The role C(bcd_converge) and the playbooks discover labels themselves. Before a task of your own that reads or
+    signs C(bcd_converge_units), run M(bettercompute.bcd.host_info) with C(labels=true) and register it as
+    C(bcd_discovery). Only a discovery of the same run counts, not one from a fact cache.
+  - Connection variables are needed before discovery. Let them read C(bcd_labels), not C(bcd_fleet_labels).
+  - A host fails if a C(when) depends on a discoverable label that is neither typed nor discovered, or if a GPU that is
+    missing from the PCI bus could be the reason why an applied unit no longer matches.
   - The labels C(pool), C(site) and C(class) always come from the document. The key of a label consists of letters,
     digits, C(.), C(/), C(-) and C(_). Names, whole units, C(when), C(select) and C(from) cannot be templates.
   - A pool's C(overrides) cannot have C(mig-layout), and do not restore a unit that C(when) excludes.

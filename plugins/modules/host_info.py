@@ -309,7 +309,7 @@ ansible_facts:
         predates_discovery:
           description:
             - Whether release 0.1.0, which discovered no labels, set the host up. A discovered label alone then adds
-              and removes no unit. See P(bettercompute.bcd.host_labels#lookup).
+              and removes no unit.
           returned: unless the host's helper is older
           type: bool
           version_added: 1.1.0

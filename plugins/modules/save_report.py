@@ -12,7 +12,7 @@ short_description: Write the fleet report on the controller
 version_added: 0.1.0
 description:
   - Combines the registered results of all hosts in the play into one report, in the format of
-    P(bettercompute.bcd.fleet_report#filter). Hosts without a result are included.
+    C(docs/fleet-report.schema.json). Hosts without a result are included.
   - Writes C(fleet.json), C(fleet.html), one file per host in C(hosts), and a summary of the run in C(history).
   - Use it with C(run_once), as the C(plan) and C(status) playbooks do.
   - Sets the custom statistics C(bcd_fleet_summary), C(bcd_report) (the path of the HTML page) and, with
@@ -83,7 +83,7 @@ page:
   type: str
   sample: /srv/reports/fra/fleet.html
 summary:
-  description: Host counts, as in P(bettercompute.bcd.fleet_report#filter).
+  description: Host counts, as in C(docs/fleet-report.schema.json).
   returned: success
   type: dict
 states:

@@ -15,7 +15,6 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import to_section
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
 from tests.bench.measure import ROLE, Figure, install_release, long_step, medians, progress, run_playbook, write_play
@@ -139,7 +138,8 @@ def _fleet(tree_count, with_release=False):
             stack.callback(Server(Path(tree + CRI_SOCKET), lambda _method, _request: b"").close)
         pids = stack.enter_context(_held_namespaces(trees, groups))
         spec = scratch / "node-spec.json"
-        spec.write_text(json.dumps({"generation": 1, "host": to_section(hosts.units)}))
+        section = [{"unit": unit, "settings": json.dumps(settings)} for unit, settings in hosts.units.items()]
+        spec.write_text(json.dumps({"generation": 1, "host": section}))
 
         def run(play, count, forks, is_warm_up, from_spec=False, version=CHECKOUT, **environment):
             inventory = {

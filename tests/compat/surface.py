@@ -163,7 +163,8 @@ def _schema_file(path):
 def _program(version):
     """Return the flags, subcommands and exit statuses of bcd. Pass it only --help: it would converge this machine."""
     program = version.scratch / "bcd.pyz"
-    built = "{{ lookup('bettercompute.bcd.program').path }}"
+    [lookup] = version.source.glob("plugins/lookup/*program.py")
+    built = f"{{{{ lookup('{COLLECTION}.{lookup.stem}').path }}}}"
     version.play([{"ansible.builtin.command": {"argv": ["cp", built, str(program)]}}], controller())
     usage = version.python(program, "--help")
     statuses = " ".join(usage.partition("exit status:")[2].split())

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests import pki
 from tests.compat.hosts import (
     GPU0,
@@ -280,12 +281,11 @@ def test_the_report_history_of_the_release_is_continued(fleet, report, converge)
     assert [host for host in fleet.hosts if host in changes] == (["gpu-01"] if had_old_services else [])
 
 
-def test_the_report_of_the_release_is_valid_and_can_be_rendered(current, fleet):
-    document = fleet.report / "fleet.json"
-    FLEET_REPORT.validate(json.loads(document.read_text()))
-    page = f"{{{{ lookup('file', '{document}') | from_json | bettercompute.bcd.fleet_report_page }}}}"
-    [result] = current.play([{"ansible.builtin.debug": {"msg": page}}], controller()).results("localhost")
-    assert [host for host in fleet.hosts if host not in result["msg"]] == []
+def test_the_report_of_the_release_is_valid_and_can_be_rendered(fleet):
+    document = json.loads((fleet.report / "fleet.json").read_text())
+    FLEET_REPORT.validate(document)
+    page = render_page(document)
+    assert [host for host in fleet.hosts if host not in page] == []
 
 
 @pytest.fixture(scope="module")

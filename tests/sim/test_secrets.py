@@ -109,12 +109,8 @@ def test_roles_and_filters_hide_secrets(tmp_path):
         for role, variables in roles
     ]
     profile = "{'name': 'p', 'hostConfig': {'k8s-join': {'apiServer': 'kubeadm join --token ' ~ misplaced_token}}}"
-    for template in (
-        "misplaced_key | bettercompute.bcd.to_host_section",
-        "misplaced_key | bettercompute.bcd.from_host_section",
-        f"{{'name': 'a', 'site': 'b', 'class': 'c'}} | bettercompute.bcd.host_units({profile})",
-    ):
-        tasks.append({"ansible.builtin.debug": {"msg": f"{{{{ {template} }}}}"}})
+    units = f"{{'name': 'a', 'site': 'b', 'class': 'c'}} | bettercompute.bcd._host_units({profile})"
+    tasks.append({"ansible.builtin.debug": {"msg": f"{{{{ {units} }}}}"}})
     rescued = [{"block": [task], "rescue": [{"ansible.builtin.debug": {"msg": "refused"}}]} for task in tasks]
     output, files = run(tmp_path, rescued, {"host-01": {}})
     assert {"output": leaked(output), "files": leaked(files)} == {"output": [], "files": []}

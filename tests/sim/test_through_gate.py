@@ -25,7 +25,7 @@ WAITS = (
 )
 ROLE = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge", "rolespec_validate": False}}
 SAY = {"ansible.builtin.debug": {"msg": "{{ ansible_facts.bcd_layout_waits }}"}}
-WIRED = "{{ hostvars[inventory_hostname].bcd_converge_units | bettercompute.bcd.to_host_section }}"
+WIRED = [{"unit": "container-toolkit", "settings": "{}"}, {"unit": "mig-layout", "settings": '{"layout":"3g.40gb:2"}'}]
 WAYS: dict[str, dict[str, Any]] = {
     "by_unit": {"bcd_converge_mode": "tasks"},
     "module": {"bcd_program_pass": False, "bcd_converge_wire_units": WIRED},

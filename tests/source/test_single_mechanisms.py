@@ -15,8 +15,7 @@ PLUGINS = TOP / "plugins"
 
 @cache
 def sources() -> dict[str, str]:
-    paths = (path for path in PLUGINS.rglob("*.py") if path.parent.name != "legacy")  # that package is frozen
-    return {str(path.relative_to(PLUGINS)): path.read_text("utf-8") for path in paths}
+    return {str(path.relative_to(PLUGINS)): path.read_text("utf-8") for path in PLUGINS.rglob("*.py")}
 
 
 def files_with(pattern: str) -> list[str]:

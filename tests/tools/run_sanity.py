@@ -12,6 +12,7 @@ It neither reads nor writes the user's home directory, except to read pip's conf
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -28,6 +29,7 @@ from tests.tarball import install_tarball
 from tests.tools import get_pip, paths, pythons
 
 HOME = paths.TOP / ".build" / "sanity" / core_version
+INSTALLED = "installed/ansible_collections/bettercompute/bcd"
 # ansible-test exits with 0 after these.
 SKIPPED = ("WARNING: Skipping sanity test", "WARNING: All targets skipped")
 SHOWN = ("Running sanity", "ERROR", "FATAL", "See documentation", *SKIPPED)
@@ -77,6 +79,20 @@ def copy_ansible_test(library: Path) -> None:
     requirements.write_text(re.sub(r"(?m)^dill @ .*$", "dill==0.4.1", requirements.read_text()))
 
 
+def advance_version(collection: Path) -> None:
+    """Give the collection the next major version while a changelog fragment removes a feature.
+
+    runtime-metadata refuses a tombstone of a later version, and galaxy.yml changes only with the release.
+    """
+    fragments = paths.TOP.glob("changelogs/fragments/*.yml")
+    if not any(re.search(r"(?m)^removed_features:", path.read_text("utf-8")) for path in fragments):
+        return
+    released = re.findall(r"(?m)^  (\d+)\.\d+\.\d+:$", (paths.TOP / "changelogs/changelog.yaml").read_text("utf-8"))
+    manifest = json.loads((collection / "MANIFEST.json").read_text("utf-8"))
+    manifest["collection_info"]["version"] = f"{max(map(int, released)) + 1}.0.0"
+    (collection / "MANIFEST.json").write_text(json.dumps(manifest))
+
+
 def plan_runs(words: list[str]) -> list[list[str]]:
     """Return the arguments of each run of ansible-test sanity."""
     if "--python" in words:
@@ -92,7 +108,7 @@ def run_sanity(scratch: Path, words: list[str]) -> int:
     print(f"ansible-core {core_version}: ansible-test sanity {' '.join(words)}", flush=True)
     process = subprocess.Popen(
         [str(Path(sys.executable).parent / "ansible-test"), "sanity", "--color", "no", "--local", *words],
-        cwd=scratch / "installed/ansible_collections/bettercompute/bcd",
+        cwd=scratch / INSTALLED,
         env=environment(scratch),
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
@@ -119,6 +135,7 @@ def main(argv: list[str]) -> int:
     with tempfile.TemporaryDirectory(prefix="bcd-sanity-") as name:
         scratch = Path(name)
         install_tarball(scratch / "installed")
+        advance_version(scratch / INSTALLED)
         pythons.link(scratch / "pythons")
         copy_ansible_test(scratch / "lib")
         statuses = [run_sanity(scratch, words) for words in plan_runs(argv)]

@@ -24,14 +24,13 @@ from .label_expression import matches
 from .labels import DECIDED, FIXED_LABELS, label_errors, labels_of
 from .mig_gate import gated_settings
 from .overrides import POOL_OVERRIDES
-from .policy import LAYOUT, ProfileUnit, layout_errors, policy_units, pool_layout
+from .policy import ProfileUnit, policy_units, pool_layout
 from .unit_errors import settings_errors
 
 POOL_PATH = "$.pool"
 PROFILE_PATH = "$.profile"
 LABELS_PATH = "$.labels"
 GPUS_PATH = "$.gpus"
-FROZEN_LAYOUT_PATH = "$.frozen_layout"
 
 
 class _Inputs(NamedTuple):
@@ -40,36 +39,26 @@ class _Inputs(NamedTuple):
     pool: dict[str, Any]
     profile: dict[str, ProfileUnit]
     labels: dict[str, Any]
-    frozen: Any
     gpus: list[dict[str, Any]]
 
 
-def render(
-    pool: Any,
-    profile: Any = None,
-    labels: Any = None,
-    gpus: Any = None,
-    frozen_layout: Any = None,
-) -> dict[str, dict[str, Any]]:
+def render(pool: Any, profile: Any = None, labels: Any = None, gpus: Any = None) -> dict[str, dict[str, Any]]:
     """Return a host's units and their settings, sorted by unit name.
 
     `pool` and `profile` are as in a FleetConfig. `labels` are the host's own labels, or all of its labels. `gpus` is
-    the list from host_info. `frozen_layout` is a MIG layout that the host keeps regardless of its pool's.
+    the list from host_info.
 
     Raises InvalidInput with every error. Paths start at the arguments: `$.pool.policy.cpu.isolate`.
     """
-    inputs = _validate_inputs(pool, profile, labels, frozen_layout, gpus)
+    inputs = _validate_inputs(pool, profile, labels, gpus)
     units = {name: unit.settings for name, unit in inputs.profile.items() if _applies(name, unit, inputs.labels)}
     _errors, policy = policy_units(inputs.pool.get("policy", {}), POOL_PATH, units)
     units.update(policy)
     if MIG_LAYOUT in units and inputs.profile[MIG_LAYOUT].takes_pools_layout:
         layout = pool_layout(inputs.pool.get("policy", {}))
-        if inputs.frozen is not None:
-            units[MIG_LAYOUT] = gated_settings(units[MIG_LAYOUT], inputs.frozen, [])
-        elif layout is not None:
-            units[MIG_LAYOUT] = gated_settings(units[MIG_LAYOUT], layout, inputs.gpus)
-        else:
+        if layout is None:
             raise InvalidInput([missing_layout_error(POOL_PATH, MIG_LAYOUT)])
+        units[MIG_LAYOUT] = gated_settings(units[MIG_LAYOUT], layout, inputs.gpus)
     units = _apply_pool_overrides(units, inputs)
     return {name: _canonical(units[name]) for name in sorted(units)}
 
@@ -101,12 +90,11 @@ def _apply_pool_overrides(units: dict[str, dict[str, Any]], inputs: _Inputs) -> 
     return merged
 
 
-def _validate_inputs(pool: Any, profile: Any, labels: Any, frozen: Any, gpus: Any) -> _Inputs:
+def _validate_inputs(pool: Any, profile: Any, labels: Any, gpus: Any) -> _Inputs:
     errors: list[InputError] = []
     pool = _validate_mapping(pool, POOL_PATH, errors)
     profile = _validate_mapping({} if profile is None else profile, PROFILE_PATH, errors)
     own = _validate_mapping({} if labels is None else labels, LABELS_PATH, errors)
-    frozen = pool_layout({LAYOUT: to_builtin(frozen, FROZEN_LAYOUT_PATH, errors)})
     errors += unknown_key_errors(pool, POOL_KEYS, POOL_PATH)
     for key in FIXED_LABELS.values():
         if key in pool and not isinstance(pool[key], str):
@@ -114,12 +102,10 @@ def _validate_inputs(pool: Any, profile: Any, labels: Any, frozen: Any, gpus: An
     errors += pool_errors(pool, POOL_PATH)
     units = read_profile(profile, PROFILE_PATH, errors)
     errors += label_errors(own, LABELS_PATH, pool)
-    if frozen is not None:
-        errors += layout_errors(frozen, FROZEN_LAYOUT_PATH)
     valid_gpus = _validate_gpus(gpus, errors)
     if errors:
         raise InvalidInput(errors)
-    return _Inputs(pool, units, labels_of(pool, own), frozen, valid_gpus)
+    return _Inputs(pool, units, labels_of(pool, own), valid_gpus)
 
 
 def _validate_gpus(given: Any, errors: list[InputError]) -> list[dict[str, Any]]:

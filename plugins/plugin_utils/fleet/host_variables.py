@@ -18,6 +18,7 @@ from .host_units import render
 from .labels import FIXED_LABELS, labels_of
 
 # Ansible renders these on use, and a host's own variable overrides each. The MIG gate applies later (layout_waits.py).
+# AWX stores these texts in its inventories, so meta/runtime.yml redirects their two plugin names to the private ones.
 TEMPLATES = {
     "bcd_fleet_labels": (
         # Not `bcd_labels | default({})`: that also hides labels that fail to render, and units would go with them.

@@ -35,7 +35,7 @@ class Gate(NamedTuple):
         """Return the option to replace for a host with these GPUs, and a description of the wait; or {} and ""."""
         units = render(self.pool, self.profile, self.labels, gpus)
         if self.overridden is None:
-            waits = layout_waits(units, self.pool, self.profile, self.labels, gpus)
+            waits = layout_waits(self.pool, self.profile, self.labels, gpus)
         else:
             observed = to_builtin(gpus or [], GPUS_PATH, [])
             units[MIG_LAYOUT] = settings = allowed_settings(self.overridden, observed)
@@ -79,19 +79,16 @@ def _has_only_holds(gpu: Mapping[str, Any]) -> bool:
 
 
 def layout_waits(
-    units: Any, pool: Any, profile: Any = None, labels: Any = None, gpus: Iterable[Mapping[str, Any]] | None = None
+    pool: Any, profile: Any = None, labels: Any = None, gpus: Iterable[Mapping[str, Any]] | None = None
 ) -> str:
-    """Describe the layout that the gate holds back. Return "" if there is none, or `units` are not the gate's
-    result.
+    """Describe the layout that the gate holds back. Return "" if there is none.
 
-    The other arguments are those of host_units.render. Raises InvalidInput.
+    The arguments are those of host_units.render. Raises InvalidInput.
     """
     observed = list(gpus or ())
     wanted = render(pool, profile, labels).get(MIG_LAYOUT)
     kept = render(pool, profile, labels, observed).get(MIG_LAYOUT)
     if wanted is None or kept is None or kept == wanted:
-        return ""
-    if not isinstance(units, Mapping) or units.get(MIG_LAYOUT) != kept:
         return ""
     return describe_wait(f"The pool's layout {_layout_text(wanted['layout'])}", wanted, kept, observed)
 

@@ -1,49 +1,18 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Convert a host section to and from its wire form: a list of units with their settings as canonical JSON."""
+"""Read a host section in its wire form: a list of units with their settings as JSON."""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.engine import wire
 from ...module_utils.engine.unit_names import unnamed
-from ...module_utils.formats.canonical_json import canonical
 from .errors import InputError, InvalidInput, child_path, to_builtin, unknown_key_errors, value_error
 
 ENTRY_KEYS = ("unit", "settings")
-
-
-def to_section(units: Any) -> list[dict[str, str]]:
-    """Return the wire form of a mapping from units to settings, sorted so that equal sections have equal bytes.
-
-    Raises InvalidInput for values without a canonical form. The settings are not validated.
-    """
-    errors: list[InputError] = []
-    if not isinstance(units, Mapping):
-        raise InvalidInput([value_error("$", "a mapping from units to their settings", units)])
-    given = to_builtin(units, "$", errors)
-    section = []
-    for name in sorted(given):
-        key_path = child_path("$", name)
-        if not isinstance(given[name], dict):
-            errors.append(value_error(key_path, "the unit's settings ({} for none)", given[name]))
-            continue
-        try:
-            section.append({"unit": name, "settings": canonical(given[name])})
-        except ValueError as error:
-            errors.append(
-                InputError(
-                    key_path,
-                    f"Cannot encode the settings ({str(error).rstrip('.')}). Use integers or strings.",
-                )
-            )
-    if errors:
-        raise InvalidInput(errors)
-    return section
 
 
 def from_section(section: Any) -> dict[str, dict[str, Any]]:

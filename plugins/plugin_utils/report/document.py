@@ -59,7 +59,6 @@ from ...module_utils.converge import summary
 from ...module_utils.converge.summary import describe_releases, describe_removals, removal_label
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
-from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.operations.diagnostics.owners import is_sick
 from ...module_utils.operations.diagnostics.text import is_overdue
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
@@ -98,18 +97,15 @@ def fleet_document(
     facts: Mapping[str, Any] | None = None,
     places: Mapping[str, Mapping[str, Any]] | None = None,
     source: str = PLAN,
-    waits: Mapping[str, Any] | None = None,
 ) -> dict[str, Any]:
     """Return the fleet document for the registered results of `host_plan` or `host_status`, by host name.
 
     For a plan, `devices` has the `cdi_holds` results of hosts with assignments, and `facts` the `host_info` results.
-    `places` has each host's pool, site and class. `waits` describes a pending MIG layout that a host's plan does not
-    report itself.
+    `places` has each host's pool, site and class.
     """
     devices = devices or {}
     facts = facts or {}
     places = places or {}
-    waits = waits or {}
     by_name = {text(name): name for name in results}
     hosts = {}
     for name in sorted(by_name):
@@ -120,7 +116,6 @@ def fleet_document(
             entry = _host_from_status(result)
         else:
             entry = _host_from_plan(result, _mapping(devices.get(key)), _mapping(facts.get(key)))
-        _note_layout(entry, waits.get(key))
         hosts[name] = {**place, **_with_health(_with_rollout(entry, result), _mapping(result.get("health")))}
     _add_pool_notes(hosts, results)
     counts = {**_counts(hosts.values()), "pools": _counts_by_pool(hosts.values())}
@@ -246,13 +241,6 @@ def _section_verdict(host: Mapping[str, Any], fail_on: str) -> str:
     if not failing:
         return ""
     return summary.join_messages([summary.message_of(failing), *describe_removals(units)])
-
-
-def _note_layout(host: Mapping[str, Any], sentence: Any) -> None:
-    """Add a note on the pending MIG layout. No unit reports the wait of a section that a filter has gated."""
-    for unit in host["units"]:
-        if unit["unit"] == MIG_LAYOUT and isinstance(sentence, str) and sentence:
-            unit["notes"].append(text(sentence))
 
 
 def _host_from_plan(result: Mapping[str, Any], devices: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:

@@ -7,7 +7,7 @@
 
 - name: Check the variables
   ansible.builtin.assert:
-    that: lookup('bettercompute.bcd.check_vars', 'bcd_program_python', role='bcd_config')
+    that: lookup('bettercompute.bcd._check_vars', 'bcd_program_python', role='bcd_config')
     quiet: true
 
 - name: Refuse a private key among the authorized keys

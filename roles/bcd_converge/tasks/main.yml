@@ -4,7 +4,7 @@
 ---
 - name: Converge the host, or the units that --tags names
   ansible.builtin.import_tasks:
-    file: "{{ 'unit_tags' if ansible_run_tags | bettercompute.bcd.unit_tags else 'converge' }}.yml"
+    file: "{{ 'unit_tags' if ansible_run_tags | bettercompute.bcd._unit_tags else 'converge' }}.yml"
   vars:
     # Ansible's check of the role's arguments lacks this variable. Only that check may read units before discovery.
     bcd_converge_started: true

@@ -16,7 +16,7 @@
 # A diff of a zip archive is not readable, so none is shown.
 - name: Copy the program
   ansible.builtin.copy:
-    src: "{{ lookup('bettercompute.bcd.program').path }}"
+    src: "{{ lookup('bettercompute.bcd._program').path }}"
     dest: /usr/lib/bcd/bcd.pyz
     owner: root
     group: root

@@ -16,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_name
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.errors import InvalidInput
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_units import render
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import from_section, to_section
 from tests.unit.fleet.fleets import POOL, SANDBOX, check_fleet
 
 BRIDGES = {"net.bridge.bridge-nf-call-iptables": 0, "net.bridge.bridge-nf-call-ip6tables": 0}
@@ -209,18 +208,6 @@ def test_settings_beside_from_are_kept() -> None:
     assert found == {"mig-layout": {"gpus": gpus, "layout": "all-1g.10gb"}}
 
 
-def test_a_frozen_layout_replaces_the_pool_layout() -> None:
-    profile = {"hostConfig": {"mig-layout": {"from": "pool"}}}
-    pool = {**POOL, "policy": {"migLayout": "all-1g.10gb"}}
-    assert render(pool, profile, None, None, "3g.40gb:2") == {"mig-layout": {"layout": "3g.40gb:2"}}
-    assert render(POOL, profile, None, None, "3g.40gb:2") == {"mig-layout": {"layout": "3g.40gb:2"}}
-    assert render(pool, {"hostConfig": {"mig-layout": {"layout": "off"}}}, None, None, "3g.40gb:2") == {
-        "mig-layout": {"layout": "off"}
-    }
-    with pytest.raises(InvalidInput, match=r"^INVALID_INPUT: \$\.frozen_layout: .*'x'"):
-        render(pool, profile, None, None, "x")
-
-
 # -- what comes in
 
 
@@ -345,7 +332,4 @@ def test_rendered_units_are_accepted_by_the_host_with_the_same_bytes(policy: Any
     assert set(units) <= set(ORDER)
     for name, settings in units.items():
         registry.unit(name).check(dict(settings))
-    section = to_section(units)
-    assert json.dumps(section) == json.dumps(to_section(render(turned(pool), turned(profile), turned(labels))))
     assert json.dumps(units) == json.dumps(render(turned(pool), turned(profile), turned(labels)))
-    assert from_section(section) == units

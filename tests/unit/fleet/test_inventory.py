@@ -286,7 +286,7 @@ HELD = gpu(0, "7g.80gb", allocations=["a1", "a2"], processes=[{"pid": 7, "name":
 
 def test_a_kept_layout_reports_the_pending_layout_and_its_holders() -> None:
     looked = [HELD, gpu(1, "7g.80gb", allocations=[], processes=[])]
-    assert layout_waits({"mig-layout": {"layout": "7g.80gb"}}, WANTS, FROM_POOL, {}, looked) == (
+    assert layout_waits(WANTS, FROM_POOL, {}, looked) == (
         "The pool's layout all-1g.10gb is waiting for GPU 0 (allocation a1, allocation a2, process 7 (train)). "
         "The host keeps 7g.80gb until the first run after those GPUs are free."
     )
@@ -299,28 +299,25 @@ def test_holders_are_named_for_any_ansible_string_type() -> None:
         __slots__ = ()
 
     marked = {key: Unsafe(value) if isinstance(value, str) else value for key, value in HELD.items()}
-    message = layout_waits({"mig-layout": {"layout": "7g.80gb"}}, WANTS, FROM_POOL, {}, [marked])
+    message = layout_waits(WANTS, FROM_POOL, {}, [marked])
     assert "is waiting for GPU 0 (allocation a1, allocation a2, process 7 (train)). " in message
 
 
 def test_gpus_with_different_layouts_each_keep_theirs() -> None:
-    kept = [{"select": {"uuid": "GPU-0"}, "layout": "7g.80gb"}, {"select": {"uuid": "GPU-1"}, "layout": "off"}]
-    message = layout_waits({"mig-layout": {"gpus": kept}}, WANTS, FROM_POOL, {}, [HELD, gpu(1, "off")])
+    message = layout_waits(WANTS, FROM_POOL, {}, [HELD, gpu(1, "off")])
     assert "The host keeps each GPU's current layout until" in message
 
 
 @pytest.mark.parametrize(
-    ("units", "profile", "gpus"),
+    ("profile", "gpus"),
     [
-        ({"mig-layout": {"layout": "all-1g.10gb"}}, FROM_POOL, [gpu(0, "7g.80gb")]),  # nobody uses it
-        ({"mig-layout": {"layout": "all-1g.10gb"}}, FROM_POOL, None),  # nobody looked
-        ({"mig-layout": {"layout": "off"}}, FROM_POOL, [HELD]),  # the host's own section, not the gate's
-        ("{}", FROM_POOL, [HELD]),
-        ({}, None, [HELD]),  # no layout of the pool's
+        (FROM_POOL, [gpu(0, "7g.80gb")]),  # nobody uses it
+        (FROM_POOL, None),  # nobody looked
+        (None, [HELD]),  # no layout of the pool's
     ],
 )
-def test_no_message_is_given_if_no_layout_waits(units: Any, profile: Any, gpus: Any) -> None:
-    assert layout_waits(units, WANTS, profile, {}, gpus) == ""
+def test_no_message_is_given_if_no_layout_waits(profile: Any, gpus: Any) -> None:
+    assert layout_waits(WANTS, profile, {}, gpus) == ""
 
 
 def test_a_list_of_hosts_means_the_same_as_a_mapping() -> None:

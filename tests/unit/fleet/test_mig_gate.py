@@ -42,10 +42,10 @@ def used(layout: str | None, number: int = 0, **facts: Any) -> dict[str, Any]:
     return gpu(layout, number, **{"allocations": ["alloc_1"], **facts})
 
 
-def rendered(wanted: Any, gpus: Any, beside: dict[str, Any] | None = None, frozen: Any = None) -> Any:
+def rendered(wanted: Any, gpus: Any, beside: dict[str, Any] | None = None) -> Any:
     pool = {"policy": {"migLayout": wanted}}
     profile = {"hostConfig": {"mig-layout": {"from": "pool", **(beside or {})}}}
-    settings = render(pool, profile, None, gpus, frozen)["mig-layout"]
+    settings = render(pool, profile, None, gpus)["mig-layout"]
     registry.unit("mig-layout").check(dict(settings))  # whatever it says, a host takes it
     return settings
 
@@ -182,10 +182,6 @@ def test_a_gpu_is_compared_with_the_layout_of_its_pci_id() -> None:
     beside = {"gpus": [{"select": {"pci": "10de:20b7"}, "layout": "all-1g.6gb"}]}
     gpus = [used("3g.40gb:2", pci_id="10de:2330"), used("1g.6gb:4", 1, name=A30, pci_id="10de:20b7")]
     assert rendered(POOLS, gpus, beside) == {**beside, "layout": POOLS}
-
-
-def test_a_frozen_layout_wins_over_the_observed_one() -> None:
-    assert rendered(POOLS, [used("1g.10gb:7")], frozen="2g.20gb:3") == {"layout": "2g.20gb:3"}
 
 
 def test_only_a_layout_of_the_pool_waits_at_the_gate() -> None:

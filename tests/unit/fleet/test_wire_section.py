@@ -1,10 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A section's wire form is written canonically and read as strictly as on a host."""
+"""A section's wire form is read as strictly as on a host."""
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
@@ -12,44 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.errors import InvalidInput
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import from_section, to_section
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.wire_section import from_section
 
 
 def entry(unit: Any, settings: Any = "{}") -> dict[str, Any]:
     return {"unit": unit, "settings": settings}
-
-
-def test_units_are_sorted_and_their_settings_canonical() -> None:
-    units = {
-        "sysctl": {"vm.b": "ü", "vm.a": 1},
-        "cpu": {"isolate": "4-7"},
-        "hugepages": {"perNuma": True, "pages1g": [1, 2]},
-    }
-    assert to_section(units) == [
-        entry("cpu", '{"isolate":"4-7"}'),
-        entry("hugepages", '{"pages1g":[1,2],"perNuma":true}'),
-        entry("sysctl", '{"vm.a":1,"vm.b":"ü"}'),
-    ]
-    assert to_section({}) == []
-
-
-@pytest.mark.parametrize(
-    ("units", "paths"),
-    [
-        (None, ["$"]),
-        ([], ["$"]),
-        ({"cpu": None, "iommu": [], "sysctl": "x"}, ["$.cpu", "$.iommu", "$.sysctl"]),
-        ({"sysctl": {"vm.a": 1.5}, "cpu": {}}, ["$.sysctl"]),
-        ({"sysctl": {"vm.a": float("nan")}}, ["$.sysctl['vm.a']"]),
-        ({"sysctl": {5: 1}}, ["$.sysctl"]),
-        ({"sysctl": {"vm.a": "\ud800"}}, ["$.sysctl"]),
-        ({"sysctl": {"vm.a": b"x"}}, ["$.sysctl['vm.a']"]),
-    ],
-)
-def test_a_value_without_a_canonical_form_is_refused(units: Any, paths: list[str]) -> None:
-    with pytest.raises(InvalidInput) as raised:
-        to_section(units)
-    assert [error.path for error in raised.value.errors] == paths
 
 
 @pytest.mark.parametrize(
@@ -103,7 +71,4 @@ UNITS = st.dictionaries(
 @pytest.mark.slow
 @given(UNITS)
 def test_a_section_survives_a_round_trip(units: dict[str, Any]) -> None:
-    section = to_section(units)
-    assert from_section(section) == units
-    assert to_section(from_section(section)) == section
-    assert to_section(dict(reversed(units.items()))) == section
+    assert from_section([entry(unit, json.dumps(settings)) for unit, settings in units.items()]) == units

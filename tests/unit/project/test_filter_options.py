@@ -16,13 +16,8 @@ from tests.tools.paths import TOP
 FOLDER = TOP / "plugins/filter"
 
 
-@pytest.mark.parametrize("file", sorted(path.stem for path in FOLDER.glob("[a-z]*.py")))
+@pytest.mark.parametrize("file", sorted(path.stem for path in FOLDER.glob("*.py")))
 def test_the_parameters_are_the_documented_options(file: str) -> None:
     plugin = import_module(f"ansible_collections.bettercompute.bcd.plugins.filter.{file}")
-    for name, function in plugin.FilterModule().filters().items():
-        if name == file:
-            documentation = yaml.safe_load(plugin.DOCUMENTATION)
-        else:
-            documentation = yaml.safe_load((FOLDER / f"{name}.yml").read_text())["DOCUMENTATION"]
-        parameters = list(inspect.signature(function).parameters)
-        assert {"_input", *parameters[1:]} == set(documentation["options"])
+    parameters = list(inspect.signature(plugin.FilterModule().filters()[file]).parameters)
+    assert {"_input", *parameters[1:]} == set(yaml.safe_load(plugin.DOCUMENTATION)["options"])

@@ -199,15 +199,6 @@ def test_pools_are_counted_separately() -> None:
     assert document["hosts"]["a"]["class"] is None
 
 
-def test_a_pending_pool_layout_is_a_note_on_the_unit() -> None:
-    told = {name: plan("CONVERGED", unit("sysctl"), unit("mig-layout")) for name in "abc"}
-    hosts = whole(report.fleet_document(told, waits={"a": "the pool's layout waits for GPU 0", "b": "", "c": None}))[
-        "hosts"
-    ]
-    notes = {name: [each["notes"] for each in host["units"]] for name, host in hosts.items()}
-    assert notes == {"a": [[], ["the pool's layout waits for GPU 0"]], "b": [[], []], "c": [[], []]}
-
-
 class Failing(dict[str, Any]):
     """Variables of which one's lookup fails."""
 

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The role_var lookup's conversion of role variables to module options."""
+"""The conversion of role variables to module options."""
 
 from __future__ import annotations
 
@@ -16,11 +16,12 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.role_variables import read_option
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import read_holds_options
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.options import read_section_options
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.tags import selection
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.units import missing_section_error
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import is_plain
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import UNSET, Variables
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
 from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_converge"
@@ -44,8 +45,8 @@ def load_variables(path: Path) -> dict[str, Any]:
     return found
 
 
-def options(folder, text, **more):
-    """Return the options of a host that has these variables besides the role's defaults."""
+def host(folder, text, **more):
+    """Return the variables of a host that has these besides the role's defaults."""
     own = folder / "variables.yml"
     own.write_text(text, encoding="utf-8")
     values = {
@@ -56,9 +57,12 @@ def options(folder, text, **more):
     }
     if IS_BEFORE_TRUST:
         values["omit"] = "__omit_place_holder__of_this_run"
-    variables = Variables(values, Templar(DataLoader(), variables=values))
-    found = {name: read_option(variables, f"bcd_converge_{name}") for name in EVERY_OPTION}
-    return {name: value for name, value in found.items() if value is not UNSET}
+    return Variables(values, Templar(DataLoader(), variables=values))
+
+
+def options(folder, text, **more):
+    variables = host(folder, text, **more)
+    return read_section_options(variables, EVERY_OPTION, selection(variables.values))
 
 
 def test_only_variables_that_are_set_become_options(tmp_path: Path) -> None:
@@ -189,10 +193,16 @@ def test_overrides_are_merged_over_the_units_of_a_pool(tmp_path):
     assert options(tmp_path, json.dumps(variables))["units"] == MERGED
 
 
+def test_overrides_without_units_are_no_section(tmp_path):
+    text = json.dumps({"bcd_converge_overrides": OVERRIDES})
+    assert options(tmp_path, text)["units"] is None
+    error = missing_section_error(host(tmp_path, text))
+    assert "Set it to the units that bcd_converge_overrides overrides" in error.message
+
+
 @pytest.mark.parametrize(
     ("variables", "message"),
     [
-        ({}, "Set it to the units that bcd_converge_overrides overrides"),
         ({"signed_spec": {"body": "e30="}}, "cannot be used with bcd_converge_signed_spec"),
         ({"units": {}, "overrides": ["sysctl"]}, "use a mapping"),
         ({"units": {}, "overrides": {"k8s-join": None, "k8s_join": {}}}, "two spellings"),

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterator, Mapping
 from typing import Any
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.legacy.holds import hosts_with_holds
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document import fleet_document, verdict
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.signed_spec import (
     read_unverified,
@@ -63,48 +61,6 @@ def of(text: str) -> dict[str, Any]:
 )
 def test_an_unparsable_spec_gives_nothing_and_is_left_to_the_host(spec: Any) -> None:
     assert read_unverified(spec) == {}
-
-
-class Variables(Mapping[str, Any]):
-    """Variables that are templated when they are asked for, as those of Ansible."""
-
-    def __init__(self, **known: Any) -> None:
-        self.known = known
-        self.asked: list[str] = []
-
-    def __getitem__(self, name: str) -> Any:
-        self.asked.append(name)
-        if isinstance(self.known[name], Exception):
-            raise self.known[name]
-        return self.known[name]
-
-    def __contains__(self, name: object) -> bool:
-        return name in self.known
-
-    def __iter__(self) -> Iterator[str]:
-        return iter(self.known)
-
-    def __len__(self) -> int:
-        return len(self.known)
-
-
-def test_holds_come_only_from_assignments_or_a_signed_spec() -> None:
-    hosts = {
-        "assigned": Variables(bcd_devices_assignments=[], bcd_converge_join_token="secret"),
-        "signed": Variables(bcd_converge_signed_spec=SPEC, bcd_converge_join_token="secret"),
-        "apart": Variables(bcd_devices_signed_spec=SPEC, bcd_converge_signed_spec=PLANE.desired_state(host={})),
-        "host": Variables(bcd_converge_signed_spec=PLANE.desired_state(host={}), bcd_converge_join_token="secret"),
-        "own": Variables(bcd_devices_signed_spec=PLANE.desired_state(host={}), bcd_converge_signed_spec=SPEC),
-        "none": Variables(bcd_converge_units=SECTION),
-        "broken": Variables(bcd_converge_signed_spec=RuntimeError("its lookup fails")),
-        "nonsense": Variables(bcd_converge_signed_spec="nonsense"),
-        "to fail": Variables(bcd_devices_signed_spec=RuntimeError("its lookup fails")),
-    }
-    assert hosts_with_holds(hosts, hosts) == ["assigned", "signed", "apart", "to fail"]
-    assert {name for host in hosts.values() for name in host.asked} == {
-        "bcd_devices_signed_spec",
-        "bcd_converge_signed_spec",
-    }
 
 
 def test_a_host_whose_spec_manages_no_unit_is_in_the_report_and_fails_nothing() -> None:

@@ -20,7 +20,7 @@ import pytest
 from ansible import constants
 from ansible.errors import AnsibleError
 
-from ansible_collections.bettercompute.bcd.plugins.lookup.program import LookupModule
+from ansible_collections.bettercompute.bcd.plugins.lookup._program import LookupModule
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.protocol import TEMPORARY_FOLDER
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.commands import RECEIVE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.program import SOURCES, Program, program
@@ -155,7 +155,7 @@ def test_a_sent_program_compiles_a_module_once_for_its_request_and_its_cache(mad
 def test_the_lookup_writes_the_complete_file_to_the_directory_of_the_run(
     made: Program, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ansible_collections.bettercompute.bcd.plugins.lookup.program.program", lambda: made)
+    monkeypatch.setattr("ansible_collections.bettercompute.bcd.plugins.lookup._program.program", lambda: made)
     monkeypatch.setattr(constants, "DEFAULT_LOCAL_TMP", str(tmp_path))
     lookup = LookupModule()
     first, again = lookup.run([]), lookup.run([])

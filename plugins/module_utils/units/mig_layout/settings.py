@@ -75,7 +75,7 @@ def check(given: dict[str, Any]) -> Settings:
     wire = strict(UNIT, FIELDS, given)
     if "from" in wire:
         raise Refused(
-            f"{UNIT}: 'from: {wire['from']}' was not resolved. The control plane or the host_units filter replaces it "
+            f"{UNIT}: 'from: {wire['from']}' was not resolved. The control plane or a FleetConfig replaces it "
             "with the pool's layout. Without them, set layout."
         )
     if "layout" not in wire and not wire.get("gpus"):

@@ -192,7 +192,7 @@ def test_settings_name_layouts_by_selectors() -> None:
 @pytest.mark.parametrize(
     ("given_settings", "why"),
     [
-        ({"from": "pool"}, "'from: pool' was not resolved. The control plane or the host_units filter"),
+        ({"from": "pool"}, "'from: pool' was not resolved. The control plane or a FleetConfig"),
         ({}, "Either layout or gpus is required"),
         ({"gpus": []}, "Either layout or gpus is required"),
         ({"layout": None}, "layout must be a string or a mapping or true or false, not null"),

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The filter awx_step."""
+"""The private filter _awx_step."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from typing import Any
 from ansible.errors import AnsibleFilterError
 
 DOCUMENTATION = r"""
-name: awx_step
+name: _awx_step
 short_description: Plan the AWX API requests for a list of declared objects
-version_added: 0.1.0
+version_added: 2.0.0
 description:
+  - Private to the collection. It can change in any release.
   - Returns the requests that look up, create and update AWX objects. The C(bettercompute.bcd.awx_setup) playbook calls
     it for each dependency level, passing in the responses so far.
 positional: ids, looked, made, surveys
@@ -50,7 +51,7 @@ author:
 EXAMPLES = r"""
 - name: Show the requests that look up a project
   ansible.builtin.debug:
-    msg: "{{ (projects | bettercompute.bcd.awx_step(ids)).looks }}"
+    msg: "{{ (projects | bettercompute.bcd._awx_step(ids)).looks }}"
   vars:
     ids:
       organization: 1
@@ -89,4 +90,4 @@ class FilterModule:
 
     def filters(self) -> dict[str, Callable[..., Any]]:
         """Return the filter by its name."""
-        return {"awx_step": awx_step}
+        return {"_awx_step": awx_step}

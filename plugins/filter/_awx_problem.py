@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The filter awx_problem."""
+"""The private filter _awx_problem."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ from typing import Any
 from ansible.errors import AnsibleFilterError
 
 DOCUMENTATION = r"""
-name: awx_problem
+name: _awx_problem
 short_description: Describe why an AWX API request failed
-version_added: 0.1.0
+version_added: 2.0.0
 description:
+  - Private to the collection. It can change in any release.
   - Returns a message with the object, AWX's response and how to fix the error. Used by the
     C(bettercompute.bcd.awx_setup) playbook.
 positional: what
@@ -39,7 +40,7 @@ EXAMPLES = r"""
     that: problem == ''
     fail_msg: "{{ problem }}"
   vars:
-    problem: "{{ answer | bettercompute.bcd.awx_problem('create the project') }}"
+    problem: "{{ answer | bettercompute.bcd._awx_problem('create the project') }}"
 """
 
 RETURN = r"""
@@ -54,7 +55,7 @@ def awx_problem(answer: Any, what: str = "do it") -> str:
     from ..plugin_utils.awx.objects import describe_failure
 
     if not isinstance(answer, Mapping):
-        raise AnsibleFilterError(f"awx_problem expects a result of ansible.builtin.uri, got {answer!r}.")
+        raise AnsibleFilterError(f"_awx_problem expects a result of ansible.builtin.uri, got {answer!r}.")
     return describe_failure(answer, what)
 
 
@@ -63,4 +64,4 @@ class FilterModule:
 
     def filters(self) -> dict[str, Callable[..., Any]]:
         """Return the filter by its name."""
-        return {"awx_problem": awx_problem}
+        return {"_awx_problem": awx_problem}

@@ -1,15 +1,16 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The lookup plugin that returns the bcd program as a file on the controller."""
+"""The private lookup _program."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
-name: program
+name: _program
 short_description: Build the bcd program as a file on the controller
-version_added: 0.1.0
+version_added: 2.0.0
 description:
+  - Private to the collection. It can change in any release.
   - Builds the C(bcd) program, a Python zip application, from the collection's code and returns its path.
   - The build is reproducible, so a collection version gives the same bytes on every controller.
   - The file is in Ansible's local temporary directory, and is deleted when the run ends.
@@ -24,7 +25,7 @@ author:
 EXAMPLES = r"""
 - name: Save the program for a host that the controller cannot reach
   ansible.builtin.copy:
-    src: "{{ lookup('bettercompute.bcd.program').path }}"
+    src: "{{ lookup('bettercompute.bcd._program').path }}"
     dest: /srv/bcd.pyz
     mode: "0644"
   delegate_to: localhost
@@ -64,7 +65,7 @@ class LookupModule(LookupBase):
     def run(self, terms: list[Any], variables: Any = None, **options: Any) -> list[dict[str, str]]:
         """Return one entry. The first worker that needs the file writes it atomically."""
         if terms or options:
-            raise AnsibleError("The program lookup takes no terms or options. Remove them.")
+            raise AnsibleError("The _program lookup takes no terms or options. Remove them.")
         built = program()
         path = os.path.join(constants.DEFAULT_LOCAL_TMP, built.name)
         if not os.path.exists(path):

@@ -1,15 +1,16 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The check_vars lookup."""
+"""The private lookup _check_vars."""
 
 from __future__ import annotations
 
 DOCUMENTATION = r"""
-name: check_vars
+name: _check_vars
 short_description: Fail if a variable is set but cannot be rendered
-version_added: 1.0.0
+version_added: 2.0.0
 description:
+  - Private to the collection. It can change in any release.
   - The C(default) filter and the C(defined) test treat a variable whose template uses an undefined variable as unset.
     This lookup fails for such a variable and names it, also if the template is deep inside a list or mapping.
   - A variable that is not set, or is set to C(omit), passes.
@@ -51,7 +52,7 @@ author:
 EXAMPLES = r"""
 - name: Check the variables before anything changes
   ansible.builtin.assert:
-    that: lookup('bettercompute.bcd.check_vars', 'site_units', booleans=['site_drain'])
+    that: lookup('bettercompute.bcd._check_vars', 'site_units', booleans=['site_drain'])
     quiet: true
 """
 

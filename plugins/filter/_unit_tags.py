@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The filter unit_tags."""
+"""The private filter _unit_tags."""
 
 from __future__ import annotations
 
@@ -9,10 +9,11 @@ from collections.abc import Callable
 from typing import Any
 
 DOCUMENTATION = r"""
-name: unit_tags
+name: _unit_tags
 short_description: Select the unit names in a list of tags
-version_added: 1.0.0
+version_added: 2.0.0
 description:
+  - Private to the collection. It can change in any release.
   - Returns the tags that name units. Hyphens and underscores are both accepted, as in V(k8s-join) and V(k8s_join).
 options:
   _input:
@@ -27,7 +28,7 @@ author:
 EXAMPLES = r"""
 - name: Show the units that --tags names
   ansible.builtin.debug:
-    msg: "{{ ansible_run_tags | bettercompute.bcd.unit_tags }}"
+    msg: "{{ ansible_run_tags | bettercompute.bcd._unit_tags }}"
 """
 
 RETURN = r"""
@@ -53,4 +54,4 @@ class FilterModule:
 
     def filters(self) -> dict[str, Callable[..., Any]]:
         """Return the filter by its name."""
-        return {"unit_tags": unit_tags}
+        return {"_unit_tags": unit_tags}

@@ -256,7 +256,7 @@ class Host:
 
         def run(variables: Mapping[str, str]) -> Answer:
             environment = {**self.environment, **variables, **(extra or {})}
-            return run_when_unlocked(lambda: run_program(path, argv, timeout, stdin, environment), argv, timeout)
+            return run_when_unlocked(self, lambda: run_program(path, argv, timeout, stdin, environment), argv, timeout)
 
         if "/" in path:
             with suppress(FileNotFoundError):

@@ -8,7 +8,6 @@ The lock file is written when a pass begins and when it ends, so a newer file da
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import os
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from . import rootfs
 from .host import Host, fix_hint
 from .lease import read_lease
 from .package_lock import WAIT_SECONDS
+from .polling import poll
 from .state_format import STATE
 
 PATH = STATE + "/lock"  # mode 0600, so that no other account can hold the lock
@@ -54,24 +54,23 @@ def _write_holder(lock: int, holder: str) -> None:
 
 
 def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
-    started = host.clock()
-    while True:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    if _try_for(host, lock, wait):
+        return
+    lease = read_lease(host) if wait == WAIT_SECONDS else None
+    if lease and lease.patience > wait:  # the agent's pass after a reboot must not fail a host in maintenance
+        if _try_for(host, lock, lease.patience - wait):
             return
-        except OSError as error:
-            if error.errno not in (errno.EAGAIN, errno.EACCES):
-                raise
-        waited = host.clock() - started
-        default_has_expired = wait == WAIT_SECONDS and waited >= wait
-        if default_has_expired:
-            lease = read_lease(host)
-            if lease:  # the agent's pass after a reboot must not fail a host in maintenance
-                wait = max(wait, lease.patience)
-        if waited >= wait:
-            holder = os.pread(lock, 200, 0).decode("utf-8", "replace").strip() or "unknown process"
-            raise LockHeld(
-                f"Another pass ({holder}) still holds {path} after {wait:g} seconds. A pass continues even if its "
-                "playbook is interrupted. Retry when it has finished."
-            )
-        host.sleep(0.2)
+        wait = lease.patience
+    holder = os.pread(lock, 200, 0).decode("utf-8", "replace").strip() or "unknown process"
+    raise LockHeld(
+        f"Another pass ({holder}) still holds {path} after {wait:g} seconds. A pass continues even if its "
+        "playbook is interrupted. Retry when it has finished."
+    )
+
+
+def _try_for(host: Host, lock: int, seconds: float) -> bool:
+    for _ in poll(host, seconds, 0.2):
+        with suppress(BlockingIOError, PermissionError):
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return True
+    return False

@@ -11,11 +11,11 @@ from __future__ import annotations
 
 import re
 import signal
-import time
 from collections.abc import Callable
 
 from ..errors import Hung, sentence
 from .observations import Answer
+from .polling import Clock, poll
 from .process import PACKAGE_MANAGERS
 from .step import strip_env
 
@@ -32,7 +32,7 @@ LOCKED = (
 )
 
 
-def run_when_unlocked(run: Callable[[], Answer], argv: tuple[str, ...], timeout: float) -> Answer:
+def run_when_unlocked(host: Clock, run: Callable[[], Answer], argv: tuple[str, ...], timeout: float) -> Answer:
     """Return the answer of `run`, repeating a package manager's command that finds a lock taken.
 
     Raises Hung once that has lasted for the command's `timeout` or for WAIT_SECONDS.
@@ -40,9 +40,8 @@ def run_when_unlocked(run: Callable[[], Answer], argv: tuple[str, ...], timeout:
     if PROGRAMS.isdisjoint(strip_env(argv)[:1]):
         return run()
     wait = min(timeout, WAIT_SECONDS)
-    deadline = time.monotonic() + wait
     error = ""
-    while True:
+    for _ in poll(host, wait, RETRY_SECONDS):
         answer = run()
         if strip_env(argv)[0] == "apt-mark" and answer.rc == -signal.SIGPIPE:  # dpkg left before it read its input
             error = error or "dpkg refuses apt-mark's request"
@@ -50,12 +49,10 @@ def run_when_unlocked(run: Callable[[], Answer], argv: tuple[str, ...], timeout:
             error = _lock_error(answer)
         if not error:
             return answer
-        if time.monotonic() >= deadline:
-            raise Hung(
-                f"Another program still holds a lock of the package manager after {wait:g} seconds: {sentence(error)} "
-                "Run again when it has finished."
-            )
-        time.sleep(RETRY_SECONDS)
+    raise Hung(
+        f"Another program still holds a lock of the package manager after {wait:g} seconds: {sentence(error)} "
+        "Run again when it has finished."
+    )
 
 
 def _lock_error(answer: Answer) -> str:

@@ -66,6 +66,7 @@ from .outcome import (
     read_back,
 )
 from .plan import History, Hook, Plan, Question, Unit
+from .polling import poll
 from .predicted_host import PredictedHost, deferred
 from .secret import RunContext
 from .state_files import StateFiles
@@ -493,10 +494,12 @@ class _Pass:
 
     def _settle(self, step: Step) -> None:
         """Poll for up to `step.settle` seconds until a barrier has taken effect."""
-        deadline = self.host.clock() + step.settle
-        while self.host.clock() < deadline and not self._has_settled(step):
+        if not step.settle:
+            return
+        for _ in poll(self.host, step.settle, POLL_SECONDS):
+            if self._has_settled(step):
+                return
             self.answers.clear()
-            self.host.sleep(POLL_SECONDS)
 
     def _has_settled(self, step: Step) -> bool:
         try:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ..engine.cached_host import CachedHost
 from ..engine.host import Host
+from ..engine.polling import poll
 from ..operations.clients import servers
 from ..operations.clients.bystanders import find_running
 from ..operations.clients.declarations import Declarations
@@ -104,9 +105,9 @@ def _find_broken(host: Host, names: Sequence[str], problems: Mapping[Entry, str]
 
 def _await_services(host: Host, names: Sequence[str], timeouts: ReadinessTimeouts, essential: Sequence[Entry]) -> None:
     """Wait until the boot has started the services, or a declared server has failed."""
-    deadline = host.clock() + timeouts.ready_timeout
-    while host.clock() < deadline and is_any_starting(CachedHost(host), names) and not find_failed(host, essential):
-        host.sleep(POLL_SECONDS)
+    for _ in poll(host, timeouts.ready_timeout, POLL_SECONDS):
+        if not is_any_starting(CachedHost(host), names) or find_failed(host, essential):
+            return
 
 
 def _describe_lost(
@@ -141,16 +142,17 @@ def _describe_failed_servers(
 
 def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts, essential: Collection[Entry]) -> list[str]:
     """Give the boot time to start everything. Return the guests and the rootless containers that it has not."""
-    deadline = host.clock() + timeouts.stable_time
-    while before["containers"] or before["rootless"] or before["guests"]:
+    missing: list[str] = []
+    if not (before["containers"] or before["rootless"] or before["guests"]):
+        return missing
+    for _ in poll(host, timeouts.stable_time, POLL_SECONDS):
         now = read_workloads(CachedHost(host))
         missing = [f"virtual machine {name}" for name in before["guests"] if name not in now["guests"]]
         missing += [f"container {name}" for name in _missing_rootless(before["rootless"], now["rootless"])]
         is_complete = not missing and now["containers"].keys() >= before["containers"].keys()
-        if is_complete or host.clock() >= deadline or find_failed(host, essential):
-            return missing
-        host.sleep(POLL_SECONDS)
-    return []
+        if is_complete or find_failed(host, essential):
+            break
+    return missing
 
 
 def _missing_rootless(before: Collection[str], now: Collection[str]) -> list[str]:

@@ -13,6 +13,7 @@ from ..converge.session import open_host
 from ..engine import host as machine
 from ..engine.codes import UnitState
 from ..engine.outcome import Outcome, merge_outcomes
+from ..engine.polling import poll
 from ..engine.reconcile import Goal, converge
 from ..errors import BcdError, Refused, StepFailed
 from ..formats.text import join_first
@@ -67,14 +68,13 @@ def _converge(goal: Goal, check_mode: bool) -> Outcome:
 
 def _wait_for_jobs(host: machine.Host, timeout: int) -> None:
     """Wait without the host's lock, because jobs can run for days and other passes must go on."""
-    started = answered = host.clock()
-    pause = 1.0
-    while (left := started + timeout - host.clock()) > 0 and host.clock() - answered < MAX_OUTAGE_SECONDS:
-        host.sleep(min(pause, left))
-        pause = min(pause * 1.5, MAX_POLL_SECONDS)
+    answered = host.clock()
+    for _ in poll(host, timeout, 1, growth=1.5, max_pause=MAX_POLL_SECONDS):
         try:
             node = probe(host).node
         except StepFailed:
+            if host.clock() - answered >= MAX_OUTAGE_SECONDS:
+                return
             continue
         if not (node and node.busy and node.drained_by == US):
             return

@@ -32,7 +32,7 @@ class Installer:
         fcntl.lockf(self.lock, fcntl.LOCK_EX)
         self.now, self.seconds = 0, seconds
 
-    def monotonic(self):
+    def clock(self):
         return self.now
 
     def sleep(self, _seconds):
@@ -50,7 +50,8 @@ def act(manager, monkeypatch):
         return Answer(done.returncode, done.stdout, done.stderr)
 
     def act(command, installer, **options):
-        monkeypatch.setattr(package_lock, "time", installer)
+        monkeypatch.setattr(machine.Host, "clock", staticmethod(installer.clock))
+        monkeypatch.setattr(machine.Host, "sleep", staticmethod(installer.sleep))
         machine.Host().act(run(tuple(command.split()), "Change packages", **options))
 
     monkeypatch.setattr(machine, "run_program", run_program)
@@ -82,7 +83,7 @@ def test_the_command_succeeds_once_the_lock_is_free(manager, act, lock, command)
 def test_zypper_waits_for_the_process_that_its_lock_names(manager, act):
     manager.write("/run/zypp.pid", "4242\n")
     manager.write("/proc/4242/cmdline", "zypper\0")
-    installer = SimpleNamespace(monotonic=lambda: 0, sleep=lambda _seconds: manager.write("/run/zypp.pid", ""))
+    installer = SimpleNamespace(clock=lambda: 0, sleep=lambda _seconds: manager.write("/run/zypp.pid", ""))
     assert manager.run("zypper", "addlock", "dkms").returncode == 7
     act("zypper addlock dkms", installer)
     assert manager.locked() == {"dkms"}
@@ -100,7 +101,8 @@ def test_apt_mark_is_repeated_if_a_locked_dpkg_closes_its_pipe(monkeypatch):
     """The real one ends like that only when dpkg wins a race."""
     answers = iter([Answer(-13, ""), Answer(0, "")])
     monkeypatch.setattr(package_lock, "RETRY_SECONDS", 0)
-    assert package_lock.run_when_unlocked(lambda: next(answers), ("apt-mark", "hold", PACKAGE), 600).rc == 0
+    command = ("apt-mark", "hold", PACKAGE)
+    assert package_lock.run_when_unlocked(machine.Host(), lambda: next(answers), command, 600).rc == 0
 
 
 @on("ubuntu")

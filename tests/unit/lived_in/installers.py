@@ -8,10 +8,7 @@ tests/real has both with the real programs, in test_needrestart.py and test_busy
 
 from __future__ import annotations
 
-from types import SimpleNamespace
-
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import package_lock
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 
 LOCKED = "dpkg: error: dpkg frontend lock was locked by another process with pid 4242\n"
@@ -24,7 +21,6 @@ class Installers:
         self.host, self.locked_until = host, 0
         host.put("/etc/needrestart/conf.d/README.needrestart", "")
         monkeypatch.setattr(machine, "run_program", self._run)
-        monkeypatch.setattr(package_lock, "time", SimpleNamespace(monotonic=host.clock, sleep=host.sleep))
         for name in ("apt-get", "apt-mark"):
             host.programs[name] = lambda host, argv: machine.Host.ask(host, argv, timeout=1200)
 

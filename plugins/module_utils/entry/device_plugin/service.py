@@ -20,6 +20,7 @@ from ...converge.exit_status import CONVERGED, FAILED
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.outcome import describe_bug
+from ...engine.polling import poll
 from ...errors import BcdError, StepFailed
 from ...holds.plugin_status import STATUS, STATUS_FILE
 from ...installation import SCRIPT
@@ -145,9 +146,9 @@ def run(resources: Resources, api: str) -> int:
             log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
         successor = _start_successor(resources, api)
-        deadline = host.clock() + HANDOVER_TIMEOUT
-        while successor and successor.poll() is None and host.clock() < deadline:  # it sends SIGTERM when it is ready
-            host.sleep(POLL)
+        for _ in poll(host, HANDOVER_TIMEOUT, POLL):
+            if not successor or successor.poll() is not None:  # it sends SIGTERM when it is ready
+                break
             log.round(plugin.update)
     except KeyboardInterrupt:
         log_line("Stopping.")

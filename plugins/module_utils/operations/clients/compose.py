@@ -10,6 +10,7 @@ import re
 import time
 
 from ...engine.host import Host
+from ...engine.polling import poll
 from ...system import podman
 from ...system.docker import Container, read_containers
 from ...system.maintenance.paused import CONTAINER, Pause
@@ -64,12 +65,10 @@ def await_start(host: Host, pause: Pause) -> None:
         return
     in_podman = {container.id for container in podman.inspect(host, [entry.id for entry in entries])}
     paused = {entry.name for entry in entries if entry.id not in in_podman}
-    began = host.clock()
-    while host.clock() - began < START_SECONDS:
+    for waited in poll(host, START_SECONDS, POLL_SECONDS):
         is_missing = not paused <= {container.name for container in read_containers(host)}
-        if not (_is_starting(host, paused) or (is_missing and host.clock() - began < CREATE_SECONDS)):
+        if not (_is_starting(host, paused) or (is_missing and waited < CREATE_SECONDS)):
             return
-        host.sleep(POLL_SECONDS)
 
 
 def _is_starting(host: Host, paused: set[str]) -> bool:

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
+from ...engine.polling import poll
 from ...errors import BcdError, Refused, StepFailed
 from ...nvidia import pci
 from ...nvidia.clients import DEPLOY
@@ -371,8 +372,9 @@ def _watch_servers(host: Host, entries: Sequence[Entry], essential: Sequence[Ent
     )
     first_pids: dict[Entry, set[int]] = {}
     errors: dict[Entry, str] = {}
-    deadline = host.clock() + WARM_UP_SECONDS
-    while waiting and host.clock() < deadline and not find_failed(host, essential):
+    for _ in poll(host, WARM_UP_SECONDS, SETTLE_SECONDS):
+        if not waiting or find_failed(host, essential):
+            break
         running = {(client.kind, client.name): client for client in find_clients(host, selection)}
         for key, entry in list(waiting.items()):
             client = running.get(key)
@@ -381,8 +383,8 @@ def _watch_servers(host: Host, entries: Sequence[Entry], essential: Sequence[Ent
                 errors.pop(entry, None)
             elif first_pids.setdefault(entry, set(client.pids)).isdisjoint(client.pids):
                 errors[entry] = f"The {entry.kind} {entry.name} exits before it uses a GPU. Check its log."
-        if waiting:
-            host.sleep(SETTLE_SECONDS)
+        if not waiting:
+            break
     return errors
 
 

@@ -15,6 +15,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ...engine.host import Host
+from ...engine.polling import poll
 from ...engine.step import run
 from ...errors import StepFailed
 from ...nvidia.clients import DRA_LABEL, PAUSE_LABELS, SITE_LABEL, Role, is_among, programs_of
@@ -135,12 +136,12 @@ def pause(host: Host, labels: Sequence[str]) -> None:
     replace_labels(host, others, DEPLOYED, PAUSED)
     if DRA_LABEL not in labels:
         return
-    deadline = host.clock() + EXIT_SECONDS
-    while left := _pods_with_claims(host, others):
-        if host.clock() >= deadline:
-            raise StepFailed(f"The pod {left[0]} still has its claim after {EXIT_SECONDS} seconds. Check its events.")
-        host.sleep(2)
-    replace_labels(host, [DRA_LABEL], DEPLOYED, PAUSED)
+    for _ in poll(host, EXIT_SECONDS, 2):
+        left = _pods_with_claims(host, others)
+        if not left:
+            replace_labels(host, [DRA_LABEL], DEPLOYED, PAUSED)
+            return
+    raise StepFailed(f"The pod {left[0]} still has its claim after {EXIT_SECONDS} seconds. Check its events.")
 
 
 def _pods_with_claims(host: Host, labels: Sequence[str]) -> list[str]:
@@ -169,9 +170,8 @@ def restart(host: Host, pods: Sequence[Pod], processes: Sequence[Process]) -> No
 
 def await_exit(host: Host, clients: Sequence[Client]) -> None:
     """Wait until the processes of the clients have ended. Raises StepFailed."""
-    deadline = host.clock() + EXIT_SECONDS
-    for client in clients:
-        while any(host.link(f"/proc/{pid}/exe") for pid in client.pids):
-            if host.clock() >= deadline:
-                raise StepFailed(f"The {client.kind} {client.name} still runs after {EXIT_SECONDS} seconds. Stop it.")
-            host.sleep(0.5)
+    for _ in poll(host, EXIT_SECONDS, 0.5):
+        clients = [client for client in clients if any(host.link(f"/proc/{pid}/exe") for pid in client.pids)]
+        if not clients:
+            return
+    raise StepFailed(f"The {clients[0].kind} {clients[0].name} still runs after {EXIT_SECONDS} seconds. Stop it.")

@@ -13,6 +13,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from ...engine.host import Host
+from ...engine.polling import poll
 from ...errors import BcdError
 from ...health.cap import allowed_cordons
 from ...system.kubernetes import cordon, health_cordon
@@ -134,8 +135,7 @@ def resolve_cordon_race(host: Host, schedulers: SchedulerState, before: list[Poo
     once, and the others wait up to ten seconds for that.
     """
     earlier = {pool.name: pool.cordoned for pool in before}
-    deadline = host.clock() + RACE_SECONDS
-    while True:
+    for _ in poll(host, RACE_SECONDS, POLL_SECONDS):
         pools, _notes = read_pools(host, schedulers)
         full = describe_full(pools, max_cordons)
         ahead = (
@@ -144,6 +144,6 @@ def resolve_cordon_race(host: Host, schedulers: SchedulerState, before: list[Poo
             )
             for pool in pools
         )
-        if not full or any(pool.is_full(max_cordons) for pool in ahead) or host.clock() >= deadline:
-            return full
-        host.sleep(POLL_SECONDS)
+        if not full or any(pool.is_full(max_cordons) for pool in ahead):
+            break
+    return full

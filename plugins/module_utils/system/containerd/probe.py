@@ -11,6 +11,7 @@ from typing import Any
 
 from ...engine.host import Host
 from ...engine.observations import File
+from ...engine.polling import poll
 from ...engine.predicted_host import deferred
 from ...errors import StepFailed, Unreadable
 from ...formats import toml
@@ -206,22 +207,18 @@ def probe_daemon(host: Host, address: str, recheck_after: float = 0.0) -> Daemon
     With `recheck_after`, a daemon that answers is called again after that many seconds.
     """
     unit = probe_service(host, UNIT_FILE)
-    remaining = STARTUP_TIMEOUT
-    last_call = None
-    while True:
+    for attempt, _ in enumerate(poll(host, STARTUP_TIMEOUT, POLL_INTERVAL)):
+        if attempt:
+            unit = unit._replace(active=unit_state(host, UNIT_FILE))
         problem = _cri_problem(host, unit.active, address)
         if not problem and recheck_after:
             host.sleep(recheck_after)
             unit = unit._replace(active=unit_state(host, UNIT_FILE))
             problem = _cri_problem(host, unit.active, address)
         may_answer = unit.active in ACTIVE_STATES or unit.active == "activating"
-        if not problem or not may_answer or NO_CRI in problem or remaining <= 0:
-            return Daemon(unit.load, unit.active, unit.enabled, problem)
-        before = host.clock() if last_call is None else last_call
-        host.sleep(POLL_INTERVAL)
-        last_call = host.clock()
-        remaining -= max(POLL_INTERVAL, last_call - before)
-        unit = unit._replace(active=unit_state(host, UNIT_FILE))
+        if not problem or not may_answer or NO_CRI in problem:
+            break
+    return Daemon(unit.load, unit.active, unit.enabled, problem)
 
 
 def _cri_problem(host: Host, active: str, address: str) -> str:

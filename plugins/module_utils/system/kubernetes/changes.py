@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from ...engine.host import Host
 from ...engine.observations import Answer
+from ...engine.polling import poll
 from ...engine.step import Effect, Step, run
 from ...errors import Denied, StepFailed, sentence
 from . import api, probe
@@ -127,14 +128,15 @@ def _drain(
 ) -> None:
     """Pods that start during the drain ignore the cordon, so evicting them would never end."""
     deadline = host.clock() + timeout
-    delay = 0.5
     try:
         remaining = evictable(probe.pods(host, joined))
     except StepFailed as failure:
         raise error(failure.message) from None
     evictions = _Evictions(host, joined, deadline)
     evict = evictions.evict_protected_first if protected_first else evictions.evict
-    while remaining:
+    if not remaining:
+        return
+    for _ in poll(host, deadline - host.clock(), 0.5, growth=2, max_pause=MAX_POLL_SECONDS):
         try:
             evict([pod for pod in remaining if not (is_spared(pod) or pod.is_terminating)])
             awaited = set(uids(remaining))
@@ -144,12 +146,10 @@ def _drain(
             problems = evictions.errors(remaining)
         except StepFailed as failure:  # the API server may be restarting
             problems = [failure.message]
-        if not remaining or host.clock() >= deadline:
-            if problems:
-                raise error(problems[0])
+        if not remaining:
             break
-        host.sleep(min(delay, max(deadline - host.clock(), 0.0)))
-        delay = min(delay * 2, MAX_POLL_SECONDS)
+    if problems:
+        raise error(problems[0])
     protected = evictions.refused(remaining)
     if protected_first and protected:
         cause = api.describe_cause(evictions.refusals[protected[0].uid]).rstrip(".")

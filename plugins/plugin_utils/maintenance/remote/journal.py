@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol, TypeVar, cast
 
+from ....module_utils.engine.polling import poll
 from ....module_utils.engine.results import SectionResult
 from ..model.blocker import Blocker, Effect
 from ..model.canary_state import VersionsRequest
@@ -93,14 +94,14 @@ class Journal:
         """
 
         def repeat() -> Value:
-            deadline = self.clock() + timeout
-            while True:
+            for waited in poll(self._link, timeout, pause):
                 result = attempt()
                 waiting_for = awaited(result)
-                if not waiting_for or self.clock() >= deadline:
-                    return result
-                self.say(f"Waiting: {waiting_for}", prints=False)
-                self._link.sleep(min(pause, max(deadline - self.clock(), 0)))
+                if not waiting_for:
+                    break
+                if waited < timeout:
+                    self.say(f"Waiting: {waiting_for}", prints=False)
+            return result
 
         return self._once(repeat)
 

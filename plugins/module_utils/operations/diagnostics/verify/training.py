@@ -15,6 +15,7 @@ from collections.abc import Callable, Collection, Iterator
 from typing import NamedTuple
 
 from ....engine.host import Host
+from ....engine.polling import poll
 from ....errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
 from ....health.rdma import Port, read_ports
 from ....nvidia.fabric import Board, products
@@ -65,9 +66,10 @@ def await_expected(host: Host, expected: Expected, skip: Collection[str], second
     uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
     if not uptime:
         return
-    end = host.clock() + min(seconds, BOOT_SECONDS - int(uptime[0]))
-    while host.clock() < end and any(fails(host, name, expected) for name in awaited):
-        host.sleep(POLL_SECONDS)
+    timeout = min(seconds, BOOT_SECONDS - int(uptime[0]))
+    for waited in poll(host, timeout, POLL_SECONDS):
+        if waited >= timeout or not any(fails(host, name, expected) for name in awaited):
+            return
 
 
 def fails(host: Host, name: str, expected: Expected) -> bool:

@@ -4,7 +4,6 @@
 """Order a section's units, and summarise their results.
 
 These functions take the result keys that every unit returns, so the host and the controller produce the same text.
-Results from an older helper have no `removal` key, and read as results without a removal.
 """
 
 from __future__ import annotations
@@ -75,7 +74,7 @@ def message_of(results: Iterable[UnitResult]) -> str:
 
 
 def join_messages(messages: Iterable[str]) -> str:
-    """Join messages. Those of an older helper, and some hold failures, have no full stop."""
+    """Join messages. Some hold failures have no full stop."""
     texts = list(messages)
     for position, text in enumerate(texts[:-1]):
         if not text.endswith(".") and "\n" not in text:

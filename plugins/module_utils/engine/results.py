@@ -65,7 +65,7 @@ class _OptionalUnitKeys(TypedDict, total=False):
     reason: FailureReason
     retryable: bool
     refused_by_config: bool
-    # For a section's units, unless an older helper answered
+    # For a section's units
     absent: bool
     removal: Removal | None
     # With `target: image`

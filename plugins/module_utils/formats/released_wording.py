@@ -1,10 +1,9 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Recognize earlier releases by their text: the only place in which a decision depends on wording or key order.
+"""Read what old state files say only by their wording or key order, because they lack a key that was added later.
 
-Their state files lack keys that were added later. These patterns match text that has been released, so they never
-change. For anything new, add a key instead.
+These patterns match stored text, so they never change. For anything new, add a key instead.
 """
 
 from __future__ import annotations
@@ -13,7 +12,6 @@ import re
 from collections.abc import Iterable, Mapping
 
 HAD_NO_EFFECT = re.compile(r"booted with(out)? the argument|although the kernel booted with |this boot has ")
-FOLDER_OF_1_0_0 = '"/usr/lib/bcd/1.0.0'  # in the launcher; a digest may follow
 
 
 def is_input_of_0_1_0(keys: Iterable[str]) -> bool:
@@ -25,11 +23,6 @@ def is_input_of_0_1_0(keys: Iterable[str]) -> bool:
     return order not in ([], ["limits"]) and order[0] != "units"
 
 
-def is_launcher_of_1_0_0(script: str) -> bool:
-    """Return whether the launcher of the bcd program runs release 1.0.0."""
-    return FOLDER_OF_1_0_0 in script
-
-
 def ineffective_reboots(reasons: Mapping[str, str]) -> list[str]:
-    """Return the units whose reason for a reboot says that the last one had no effect."""
+    """Return the units whose last reboot had no effect, for a stored record of reboots without `ineffective`."""
     return [unit for unit, reason in reasons.items() if HAD_NO_EFFECT.search(str(reason))]

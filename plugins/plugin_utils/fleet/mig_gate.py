@@ -71,7 +71,7 @@ def _current_layout(gpu: Mapping[str, Any]) -> Layout | None:
 
 
 def _in_use(gpu: Mapping[str, Any]) -> bool:
-    """Return whether the GPU has a tenant. An older helper reports only allocations and processes."""
+    """Return whether the GPU has a tenant. If the tenants are unreadable, its holds and processes decide."""
     if gpu.get("busy") is not None:
         return bool(gpu["busy"])
     return bool(gpu.get("allocations") or gpu.get("processes")) or gpu.get("processes", ()) is None

@@ -30,9 +30,6 @@ MODULE_ONLY = (
     "overridden_units",
     "planned_releases",
 )
-# A helper refuses a name in `only` that it does not know. Every release knows these.
-FIRST_UNITS = """kernel-modules sysctl hugepages cpu iommu nvidia-driver fabric-manager gpu-settings mig-layout
-    gpu-sharing container-toolkit k8s-join"""
 
 
 def read_section_options(variables: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
@@ -152,5 +149,5 @@ def _apply_tags(only: Any, tags: Selection, options: Mapping[str, Any]) -> Any:
         if not excluded:
             return UNSET
         # A misspelled unit still fails the run.
-        only = [unit for unit in dict.fromkeys([*ORDER, *section]) if unit in FIRST_UNITS.split() or unit in section]
+        only = list(dict.fromkeys([*ORDER, *section]))
     return [unit for unit in only if unit not in excluded]

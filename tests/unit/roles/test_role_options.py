@@ -30,10 +30,9 @@ EVERY_OPTION = (
     "units", "wire_units", "signed_spec", "known", "generation", "allow_older_generation", "max_disruption",
     "force_leave", "ignore_rollout", "secrets", "node_id", "site", "only", "fail_on", "label",
 )  # fmt: skip
-# The helper of release 0.1.0 refuses any other name.
 WITHOUT_JOIN = [
-    *("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "nvidia-driver", "fabric-manager", "gpu-settings"),
-    *("mig-layout", "gpu-sharing", "container-toolkit"),
+    *("kernel-modules", "sysctl", "hugepages", "cpu", "iommu", "kernel-arguments", "vfio", "nvidia-driver"),
+    *("fabric-manager", "gpu-settings", "mig-layout", "gpu-sharing", "container-toolkit"),
 ]
 SECTION = {"sysctl": {"vm.swappiness": 10}, "kernel-modules": {"load": ["tun"]}}
 

@@ -24,7 +24,7 @@ WHERE = "in its survey, or else in its template's Variables for that one job"
 RUN = "Run ansible-playbook bettercompute.bcd.rollout"
 
 
-@pytest.mark.parametrize("limit", [" --limit HOST", ""], ids=["today's helper", "an older helper"])
+@pytest.mark.parametrize("limit", [" --limit HOST", ""], ids=["with a limit", "a stored wait without one"])
 @pytest.mark.parametrize("settings", ["", " -e bcd_rollout_retry=true", " -e 'bcd_rollout_servers=llm-*'"])
 def test_a_hosts_command_takes_only_that_host(limit, settings):
     assert complete_commands(f"{RUN}{limit}{settings}.", "gpu-01", False) == f"{RUN} --limit gpu-01{settings}."

@@ -129,7 +129,7 @@ def test_an_asynchronous_job_that_could_not_report_the_wait_is_not_started():
     [
         ({"busy": ["allocation a1 holds GPU-0"]}, False),
         ({"busy": ["allocation a1 holds GPU-0", "pod default/train has it"]}, True),
-        ({}, False),  # from an older helper
+        ({"busy": None}, False),  # the tenants are unreadable
         ({"processes": None}, True),
         ({"processes": BUSY["processes"]}, True),
     ],

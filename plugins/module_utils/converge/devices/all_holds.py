@@ -195,7 +195,7 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
             has_pods = any(entry.get("binding") == KUBERNETES for entry in merged.options.assignments or ())
             observed = outcome._replace(failure=outcome.failure or whole.failure, pending=whole.pending)
             warnings += conditions.observe_holds(observed, has_pods)
-        events, note = _trimmed_events(rounds.first, options.origin, host, records)
+        events, note = _trimmed_events(rounds.first, host)
         if note:
             outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
     generation = merged.options.generation
@@ -269,15 +269,11 @@ def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: S
         accept_signing_key(options.signing_key, host, records)
 
 
-def _trimmed_events(
-    before: State | None, origin: Origin, host: Host, records: StateFiles
-) -> tuple[tuple[Event, ...], str]:
+def _trimmed_events(before: State | None, host: Host) -> tuple[tuple[Event, ...], str]:
     """Limit the journal after a pass. Return its events, and a note if any were dropped."""
     events = visible_events(host)
     # Only a pass that adds events drops any, so a backlog from before the limit can still be delivered.
     if before is None or {event.id for event in of_holds(events)} <= {event.id for event in before.events}:
-        return events, ""
-    if origin is not Origin.HELPER and records.is_from_first_release():  # 0.1.0 limited only the helper's journal
         return events, ""
     return trim(host, events)
 

@@ -14,11 +14,9 @@ from ...engine.host import Host
 from ...engine.observations import File
 from ...engine.plan import History
 from ...engine.predicted_host import deferred, is_known
-from ...errors import NotReady, Refused
+from ...errors import Refused
 from ...formats.gpu_selector import selector_advice
-from ...formats.released_wording import is_launcher_of_1_0_0
 from ...holds.passthrough import gpus_on_vfio
-from ...installation import SCRIPT
 from ...nvidia import pci
 from ...nvidia.clients import is_service_program
 from ...nvidia.console_cards import read_skipped_console
@@ -86,7 +84,6 @@ class State(NamedTuple):
     is_paused: bool = False  # no boot starts slurmd
     smi: str = ""
     time: int = 0
-    has_old_program: bool = False  # release 1.0.0 is installed, whose passes write the default type names
 
     @property
     def conf_text(self) -> str:
@@ -145,7 +142,6 @@ def probe(host: Host, settings: Settings, _history: History) -> State:
         is_paused=host.exists(PAUSE),
         smi=host.which(SMI) or f"/usr/bin/{SMI}",
         time=host.time(),
-        has_old_program=bool(settings.path) and is_launcher_of_1_0_0(host.read(SCRIPT) or ""),
     )
     return _with_running_work(host, settings, observed)
 
@@ -181,10 +177,7 @@ def _read_devices(host: Host, settings: Settings, record: Record | None) -> Inve
 
 
 def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
-    """Return the goal and its devices. Raises Refused for an invalid exclusion or ambiguous type names.
-
-    Raises NotReady if the host's own program would not keep the names.
-    """
+    """Return the goal and its devices. Raises Refused for an invalid exclusion or ambiguous type names."""
     goal = observed.record or Record(observed.path)
     if settings.path:
         goal = settings.applied_to(goal)
@@ -204,13 +197,7 @@ def choose(settings: Settings, observed: State) -> tuple[Record, Choice]:
             goal = adopt(goal, observed.site, choice.given, others, has_block)
     else:
         choice = follow_layouts(observed.inventory, goal.gpus)
-    named = rename(goal, choice)
-    if observed.has_old_program and named.given != rename(Record(goal.path), choice).given:
-        raise NotReady(
-            "Slurm's GPUs stay as they are, because the installed bcd program is release 1.0.0, whose passes would "
-            "undo the type names. Upgrade it with the playbook enroll, and run again."
-        )
-    return goal._replace(gpus=choice.shares), named
+    return goal._replace(gpus=choice.shares), rename(goal, choice)
 
 
 def known_devices(observed: State) -> list[Resource]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ....module_utils.formats import released_wording
 from ....module_utils.system.maintenance.abilities import to_abilities
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
 from ....module_utils.system.maintenance.patch_record import from_fields
@@ -82,7 +81,7 @@ def _boot(values: Result) -> BootFacts:
         is_required=values.get("reboot_required"),
         reasons=values.get("reboot_reasons") or {},
         rebooted_for=values.get("rebooted_for") or {},
-        ineffective=_ineffective_reboots(values),
+        ineffective=list(values.get("ineffective_reboots") or ()),
         causes=values.get("reboot_causes") or {},
         waiting_kernel=values.get("waiting_kernel") or "",
     )
@@ -139,17 +138,10 @@ def _tenants(listed: Sequence[Result] | None, errors: Sequence[str]) -> tuple[Te
 
 
 def _next_boot(values: Result) -> NextBoot:
-    """Return the next boot. The helper of an earlier release reports only whether its kernel has the module."""
+    """Return the next boot. If only its menu or its packages are unreadable, a missing module still counts."""
     if boot := NextBoot.parse(values.get("next_boot")):
         return boot
     kernel = values.get("next_kernel") or {}
     if kernel.get("nvidia_module") is False:
         return NextBoot({"ModuleMissing": f"Kernel {kernel['release']} has no NVIDIA module. Install or build it."})
     return NextBoot()
-
-
-def _ineffective_reboots(values: Result) -> list[str]:
-    """Return the units whose reboot had no effect. The helper of an earlier release has no key for them."""
-    if values.get("ineffective_reboots") is None:
-        return list(released_wording.ineffective_reboots(values.get("reboot_reasons") or {}))
-    return list(values["ineffective_reboots"])

@@ -67,15 +67,6 @@ def drain():
     return delivered
 
 
-@pytest.mark.usefixtures("small")
-def test_root_drops_no_event_on_a_host_of_the_first_release(host):
-    host.put("/var/lib/bcd-hostconfig/asked.json", '{"version": 1, "host": {}, "limits": {}, "units": {}}')
-    fill(host, 7)
-    assert run(assignments=[], generation=2)["journal"] == {"waiting": 8, "dropped": 0}
-    result = helped.ask(EXCLUSIVE, assignments=[assign("next", uuids(host)[0])], generation=3)
-    assert result["journal"] == {"waiting": 5, "dropped": 4}
-
-
 @pytest.mark.slow
 def test_the_helper_releases_a_hold_behind_more_than_10000_events(host):
     old = fill(host, 10_002)

@@ -144,20 +144,6 @@ def test_a_host_that_is_already_shutting_down_is_skipped() -> None:
     assert found.is_due is True
 
 
-@pytest.mark.parametrize(
-    "reason",
-    [
-        "cpu: CPUs 2-3 are not isolated. The kernel booted without the argument, although GRUB was configured.",
-        "iommu: The kernel booted with the arguments but reports no IOMMU, so it is disabled in the firmware.",
-        "hugepages: Found 3 of 4 pages, although the kernel booted with hugepagesz=1G hugepages=4.",
-        "hugepages: 3 of 4, although this boot has hugepagesz=1G hugepages=4",  # stored by an older release
-    ],
-)
-def test_every_wording_of_an_ineffective_reboot_stops_the_rollout(reason):
-    found = one(probe_result(reboot_reasons={"unit": reason}))
-    assert "The last reboot had no effect" in message(found, "RebootIneffective", Effect.STOP_POOL)
-
-
 def slurm_node(drained_by: str, purposes: tuple[str, ...] = (), **more: Any) -> dict[str, Any]:
     fields = {"name": "s", "state": ["IDLE", "DRAIN"], "reason": "", "jobs": [], "ready": True}
     return {**fields, "drained_by": drained_by, "purposes": purposes, **more}

@@ -154,9 +154,18 @@ def test_an_ineffective_reboot_is_known_from_the_wait_whatever_its_message() -> 
     assert facts(host)["ineffective_reboots"] == []
 
 
-def test_an_ineffective_reboot_in_the_state_file_of_a_release_is_kept() -> None:
+@pytest.mark.parametrize(
+    "reason",
+    [
+        "cpu: reboot the node. The kernel booted without the argument.",
+        "iommu: The kernel booted with the arguments but reports no IOMMU, so it is disabled in the firmware.",
+        "hugepages: Found 3 of 4 pages, although the kernel booted with hugepagesz=1G hugepages=4.",
+        "hugepages: 3 of 4, although this boot has hugepagesz=1G hugepages=4",
+    ],
+)
+def test_an_ineffective_reboot_in_the_state_file_of_a_release_is_kept(reason: str) -> None:
     host = machine()
-    units = {"cpu": "cpu: reboot the node. The kernel booted without the argument.", "iommu": "iommu: reboot the node"}
+    units = {"cpu": reason, "iommu": "iommu: reboot the node"}
     host.put(f"{STATE}/reboot.json", json.dumps({"version": 1, "boot_id": "first-boot", "units": units}))
     assert facts(host)["ineffective_reboots"] == ["cpu"]
     StateFiles(host).save_reboot_waits("iommu", [])

@@ -9,8 +9,6 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program import install
-from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import SCRIPT
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import SLURM_GRES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.plan import UNIT
 from tests.unit.fakes import promises
@@ -198,14 +196,3 @@ def test_the_block_has_the_names_if_the_state_file_is_lost(tmp_path, first, late
 
 def test_check_mode_predicts_an_adoption(tmp_path):
     promises.check_is_truthful(UNIT, lambda: site(tmp_path, "gpu:h100:2", AUTO).host, {**DEFAULTS, "take_over": True})
-
-
-@pytest.mark.parametrize(("configured", "waits"), [("gpu:h100:2", True), (f"gpu:{H100}:2", False)])
-def test_no_name_is_adopted_that_the_installed_program_would_undo(tmp_path, configured, waits):
-    node = site(tmp_path, configured)
-    node.host.put(SCRIPT, install.render("/usr/bin/python3", "1.0.0", ""))
-    outcome = gres(node.host)
-    assert ["enroll" in it.message for it in outcome.pending] == [True] * waits
-    assert outcome.changed == (not waits)
-    node.host.put(SCRIPT, install.render("/usr/bin/python3", "1.1.0", "1.0.0"))
-    assert set(types(gres(node.host)).split()) == {configured.split(":")[1]}

@@ -1,0 +1,8 @@
+---
+bugfixes:
+  - >-
+    converge playbook - with ``--skip-tags``, a ``vfio`` or ``kernel-arguments`` unit that had left the inventory stayed
+    on the host. It is now removed like any other unit that is not skipped.
+removed_features:
+  - >-
+    holds - a host that release 0.1.0 set up now also keeps at most 10,000 undelivered events when root runs the pass.

@@ -6,3 +6,7 @@ bugfixes:
 removed_features:
   - >-
     holds - a host that release 0.1.0 set up now also keeps at most 10,000 undelivered events when root runs the pass.
+breaking_changes:
+  - >-
+    modules - a package download that fails through the proxy in a task's ``environment`` is no longer repeated without
+    it, so the task fails. Add the mirror to ``no_proxy`` there.

@@ -35,7 +35,7 @@ options:
 notes:
   - Package managers and key downloads use C(http_proxy), C(https_proxy) and C(no_proxy) from the task's
     C(environment), and otherwise O(bettercompute.bcd.host_config#module:proxy). The helper uses only the latter.
-  - A package manager ignores a task's invalid proxy URL, and repeats a failed download once without the task's proxy.
+  - A package manager ignores a task's invalid proxy URL.
     Variables that only the login sets, as from C(/etc/environment), serve only key downloads, unless the task sets one
     of the three too.
 """

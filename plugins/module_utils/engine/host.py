@@ -253,15 +253,12 @@ class Host:
         self, argv: tuple[str, ...], timeout: float, stdin: str, extra: Mapping[str, str] | None = None
     ) -> Answer:
         path = self.which(argv[0]) or argv[0]
-
-        def run(variables: Mapping[str, str]) -> Answer:
-            environment = {**self.environment, **variables, **(extra or {})}
-            return run_when_unlocked(self, lambda: run_program(path, argv, timeout, stdin, environment), argv, timeout)
-
         if "/" in path:
+            is_downloader = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
+            variables = proxy.proxy_variables(os.environ, self._proxy_file()) if is_downloader else {}
+            run = partial(run_program, path, argv, timeout, stdin, {**self.environment, **variables, **(extra or {})})
             with suppress(FileNotFoundError):
-                downloads = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
-                return proxy.run_downloader(run, argv, os.environ, self._proxy_file()) if downloads else run({})
+                return proxy.without_logins(run_when_unlocked(self, run, argv, timeout), variables)
         return Answer(127, "", f"{argv[0]}: command not found")
 
 

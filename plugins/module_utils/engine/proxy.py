@@ -10,7 +10,7 @@ hold a password, so no message quotes it.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from urllib.parse import quote, unquote
 
 from ..errors import StepFailed
@@ -28,12 +28,6 @@ URL = re.compile(
     re.ASCII,
 )
 URL_FORMAT = "use http://host:port, with an optional user:password@ in which special characters are percent-encoded"
-# How apt, dnf 4, dnf 5 and zypper report a failed download.
-NO_DOWNLOAD = re.compile(
-    r"^(?:[EW]: Failed to fetch|Error: Failed to download|Error: Error downloading|Failed to download"
-    r"|Problem retrieving|Repository '.*' is invalid|Retrieving: .* \[\.*error\])",
-    re.MULTILINE,
-)
 
 
 def proxy_variables(environment: Mapping[str, str], file: File | None, for_key: bool = False) -> dict[str, str]:
@@ -82,27 +76,6 @@ def _checked_value(name: str, value: str, source: str) -> str:
 def with_scheme(url: str) -> str:
     """Return host:port as an http:// URL, as curl and urllib read it."""
     return url if re.match(r"\w+://", url) else f"http://{url}"
-
-
-def run_downloader(
-    run: Callable[[Mapping[str, str]], Answer], argv: tuple[str, ...], environment: Mapping[str, str], file: File | None
-) -> Answer:
-    """Run a package manager with the proxy variables, and again without the task's if a download failed.
-
-    Release 0.1.0 gave the task's proxy only to key downloads, so that proxy may not reach the host's mirrors.
-    """
-    variables = proxy_variables(environment, file)
-    answer = without_logins(run(variables), variables)
-    # apt-get update may exit with 0 although it fetched nothing.
-    if TASK_SETS_PROXY not in environment or not (answer.rc or "update" in argv) or not _lacks_download(answer):
-        return answer
-    configured = proxy_variables({}, file)
-    second = answer if configured == variables else without_logins(run(configured), configured)
-    return answer if _lacks_download(second) else second
-
-
-def _lacks_download(answer: Answer) -> bool:
-    return NO_DOWNLOAD.search(f"{answer.out}\n{answer.err}") is not None
 
 
 def _normalize_url(url: str) -> str:

@@ -84,13 +84,10 @@ def test_package_managers_ignore_a_tasks_invalid_url():
     assert proxy_variables(environment, CONFIGURED) == proxy_variables({}, CONFIGURED)
 
 
-@pytest.mark.parametrize(
-    ("output", "runs"), [("E: Failed to fetch [$https_proxy]", 2), ("E: Sub-process dpkg failed [$https_proxy]", 1)]
-)
-def test_only_a_failed_download_is_repeated_and_the_first_error_counts(script, tmp_path, output, runs):
-    answer = script(f'echo >> {tmp_path}/runs; echo "{output}" >&2; exit 100').ask(("apt-get", "install"))
-    assert "@proxy.example:3128]" in answer.err
-    assert len((tmp_path / "runs").read_text()) == runs
+def test_a_failed_download_does_not_bypass_the_tasks_proxy(script, tmp_path):
+    host = script(f'echo >> {tmp_path}/runs; echo "E: Failed to fetch [$https_proxy]" >&2; exit 100')
+    assert "@proxy.example:3128]" in host.ask(("apt-get", "install")).err
+    assert (tmp_path / "runs").read_text() == "\n"
 
 
 @pytest.mark.parametrize("change", [{"uid": 1000}, {"mode": 0o620}, {"regular": False}])

@@ -5,6 +5,9 @@ bugfixes:
     on the host. It is now removed like any other unit that is not skipped.
 removed_features:
   - >-
+    doctor playbook - the check ``driver-components``, which searched apt's history for packages that release 1.1.0 had
+    removed. To restore such packages, set ``components`` on the ``nvidia-driver`` unit.
+  - >-
     holds - a host that release 0.1.0 set up now also keeps at most 10,000 undelivered events when root runs the pass.
 breaking_changes:
   - >-

@@ -17,10 +17,6 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
-from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.driver_components import (
-    probe_lost_components,
-)
 from tests.real import install
 from tests.real.packages.hosts import DRIVER, GpuHost, administer, attach, converge
 from tests.real.packages.managers import Manager, driver_versions, on
@@ -191,20 +187,6 @@ def test_apt_is_killed_between_two_unpacked_packages(site, branch):
     host.programs["apt-get"] = apt_get
     converge(host, {"branch": branch})
     assert host.driver_packages() == site(cases.at_branch(UBUNTU_FULL, branch), cases.NVIDIAS).driver_packages()
-
-
-@pytest.mark.matrix
-def test_the_doctor_finds_a_host_that_a_release_stripped_and_its_advice_works(site):
-    host = site(UBUNTU_FULL, cases.NVIDIAS)
-    host.programs["zgrep"] = lambda _host, argv: Answer(0, host.real.check(*argv))
-    host.put("/var/log/apt/history.log", "")
-    assert probe_lost_components(host) == ()
-    host.shell("apt-get -y -o DPkg::Lock::Timeout=120 install nvidia-headless-595-server-open nvidia-utils-595-server")
-    host.real.check("sh", "-c", "cd /var/log/apt && gzip <history.log >history.log.1.gz && : >history.log")
-    host.put("/var/log/apt/history.log.1.gz", "")
-    assert probe_lost_components(host) == ("video", "graphics", "display")
-    converge(host, {"branch": "595", "components": ["video", "graphics", "display"]})
-    assert probe_lost_components(host) == ()
 
 
 @pytest.fixture

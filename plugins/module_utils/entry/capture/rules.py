@@ -107,7 +107,6 @@ COMMANDS: Rules = (  # by the start of the command line, without the program's d
     (re.escape(" ".join(docker.VERSION_QUERY)), everything),
     (r"containerd .*config dump", documents.runtime_config),
     (r"apt-get|apt-cache|apt-mark|dnf|zypper", lines.package_output),
-    (r"zgrep -ohE", everything),  # package names from apt's history
     (r"apt-config", with_keys(r"(?i:APT::Periodic::[\w-]+|Unattended-Upgrade::Package-[\w:-]+)")),
     (r"grubby|rpm-ostree kargs", command_lines.boot_text),
     (r"bootctl list", command_lines.boot_entries),

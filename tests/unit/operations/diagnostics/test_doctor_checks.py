@@ -553,13 +553,6 @@ def test_findings_are_sorted_and_the_worst_sets_the_state() -> None:
     assert [verdict(ordered, fail_on) for fail_on in ("failure", "warning", "never")] == ["c: y", "c: y a: z", ""]
 
 
-def test_lost_components_are_named_with_their_setting() -> None:
-    assert of("driver-components") == []
-    [(level, message)] = of("driver-components", lost_components=("video", "graphics"))
-    assert level == WARNING
-    assert "components: [video, graphics]" in message
-
-
 def test_system_updates_are_reported_only_with_evidence() -> None:
     assert of("gpu-requests") == []
     assert of("daemon-reload") == []

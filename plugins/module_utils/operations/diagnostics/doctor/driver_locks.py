@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Find the locks of the driver that do not fit its settings, as earlier releases could leave them."""
+"""Find the locks of the driver that do not fit its settings."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ KERNEL_MOVES = (
     "would boot without a driver. Run converge, which locks the kernel too."
 )
 UNASKED = (
-    "The driver is locked although its settings do not say so, as after a rollback by release 1.2.0 or earlier. It "
-    f"gets no updates. Converge {NVIDIA_DRIVER} with hold: false, or with hold: true to keep the locks."
+    "The driver is locked although its settings do not say so, and gets no updates. "
+    f"Converge {NVIDIA_DRIVER} with hold: false, or with hold: true to keep the locks."
 )
 
 

@@ -83,7 +83,6 @@ from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
 from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
-from .driver_components import probe_lost_components
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_cut_off, probe_gpu_requests
 from .old_kernels import probe_old_kernels
@@ -156,7 +155,6 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         upgrades=_probe_part(probe_upgrades, host),
         old_kernels=_probe_part(probe_old_kernels, host),
         driver_locks=_probe_part(probe_driver_locks, host),
-        lost_components=_probe_part(probe_lost_components, host),
         dcgm=_probe_part(probe_dcgm, host),
         next_boot=_probe_part(check_next_boot, host),
         new_menu=_probe_part(check_new_menu, host),

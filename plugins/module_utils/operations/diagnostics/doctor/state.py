@@ -266,7 +266,6 @@ class Snapshot(NamedTuple):
     upgrades: Upgrades = Upgrades()
     old_kernels: tuple[str, ...] = ()  # warnings
     driver_locks: tuple[str, ...] = ()  # warnings
-    lost_components: tuple[str, ...] = ()
     dcgm: Dcgm = Dcgm()
     next_boot: NextBoot = NextBoot()
     new_menu: NextBoot = NextBoot()  # the default entry once the menu is generated again, if that is worse

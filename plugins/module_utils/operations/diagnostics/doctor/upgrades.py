@@ -16,7 +16,6 @@ from ....nvidia.packages.names import PIN, driver_globs
 from ....system.distribution import distribution
 from ....system.packages.probe import probe_packages
 from ....system.packages.unattended import find_upgrader
-from .driver_components import lost_components
 from .state import OK, WARNING, CheckResult, Snapshot, Upgrades
 
 
@@ -65,7 +64,6 @@ def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
     "driver-upgrades": driver_upgrades,
     "driver-locks": lambda snapshot: (CheckResult(WARNING, warning) for warning in snapshot.driver_locks),
-    "driver-components": lambda snapshot: lost_components(snapshot.lost_components),
     "kernel-updates": kernel_updates,
     "next-kernel": next_kernel,
     "old-kernels": lambda snapshot: (CheckResult(WARNING, warning) for warning in snapshot.old_kernels),

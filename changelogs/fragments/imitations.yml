@@ -11,5 +11,8 @@ removed_features:
     holds - a host that release 0.1.0 set up now also keeps at most 10,000 undelivered events when root runs the pass.
 breaking_changes:
   - >-
+    fleet inventory - a host that release 0.1.0 set up fails with "the host was set up without discovery" where it used
+    to warn that a discovered label would add or remove a unit. Set ``bcd_fleet_discovery`` to true or false.
+  - >-
     modules - a package download that fails through the proxy in a task's ``environment`` is no longer repeated without
     it, so the task fails. Add the mirror to ``no_proxy`` there.

@@ -57,10 +57,6 @@ class ActionModule(SectionAction):
         module = "host_plan" if given.pop("plan", False) else "host_section"
         without = given.pop("without", ())
         host = Variables(task_vars, self._templar)
-        if module == "host_plan" and "bcd_pool" in task_vars:
-            from ..plugin_utils.fleet.discovery import PLANNING
-
-            host = host.extended({PLANNING: True})
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:
             return skipped(tags.skip_reason)

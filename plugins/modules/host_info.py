@@ -308,9 +308,8 @@ ansible_facts:
           sample: [hugepages, sysctl]
         predates_discovery:
           description:
-            - Whether release 0.1.0, which discovered no labels, set the host up. A discovered label alone then adds
-              and removes no unit.
-          returned: unless the host's helper is older
+            - Whether the host's state is that of release 0.1.0, which discovered no labels. A discovered label then
+              adds or removes a unit only if C(bcd_fleet_discovery) is true.
           type: bool
           version_added: 1.1.0
         reboot_required:

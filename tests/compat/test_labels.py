@@ -39,6 +39,14 @@ def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp
     release.play("converge", fleet)
     files = read_files(tree)
 
+    if release.commit == RELEASES[0]:
+        refused = current.play("converge", fleet, check=False)
+        assert "Set bcd_fleet_discovery to true" in " ".join(refused.failures())
+        current.play("converge", fleet, "-e", "bcd_fleet_discovery=false")
+        assert applied(tree) == ["kernel-modules", "sysctl"]
+        assert read_files(tree) == files
+        return
+
     # The generation rewrites the state files. A task of the user's then reads the units after a second discovery.
     tasks = [
         {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge"}},
@@ -48,9 +56,5 @@ def test_discovery_neither_removes_nor_adds_a_unit_unasked(release, current, tmp
     run = current.play(tasks, fleet, "-e", "bcd_converge_generation=2")
     assert [unit["unit"] for unit in run.results(HOST)[-1]["units"] if unit["steps"] or unit["absent"]] == []
 
-    if release.commit == RELEASES[0]:
-        assert applied(tree) == ["kernel-modules", "sysctl"]
-        assert read_files(tree) == files
-    else:  # later releases follow discovery, though 1.0.0 took the count of 0 for true
-        assert applied(tree) == ["cpu", "kernel-modules"]
-        assert files.items() <= read_files(tree).items()
+    assert applied(tree) == ["cpu", "kernel-modules"]
+    assert files.items() <= read_files(tree).items()

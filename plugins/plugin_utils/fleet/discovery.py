@@ -6,19 +6,18 @@
 They come from the registered result of host_info or from the role, and never from a cached fact of another run.
 The profile is read unrendered, because its settings may be templates that use the labels.
 
-Release 0.1.0 had no discovery, so the same `when` may mean something else for a host that it set up. Where a unit must
-not follow the plain result of its `when`, the labels carry the decision, so that it reaches every reader of them.
+A discovered count of 0 is false, unlike a typed one. Where that changes the result of a `when`, the labels carry the
+decision, so that it reaches every reader of them.
 """
 
 from __future__ import annotations
 
 import os
 from collections.abc import Collection, Mapping
-from typing import Any, NamedTuple, Union
+from typing import Any
 
 from ansible import constants
 from ansible.module_utils.parsing.convert_bool import boolean
-from ansible.utils.display import Display
 
 from ...module_utils.formats.coercion import _from_json
 from ..templates import is_plain
@@ -32,25 +31,14 @@ DISCOVERY = "bcd_discovery"
 RUN = "run"
 THIS_RUN = os.path.basename(constants.DEFAULT_LOCAL_TMP)
 
-PLANNING = "bcd_planning"  # true while the units are read for a plan
 SWITCH = "bcd_fleet_discovery"
-SWITCH_HINT = f"Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Run plan first."
+
 
 GPU_COUNT = "gpu.count"
 GPU_NAMES = ("gpu.device", "gpu.product")
 COUNTS = frozenset(("cpu.count", "cpu.isolated", "numa.nodes", GPU_COUNT))
 DISCOVERABLE = COUNTS | {"cpu.arch", "cpu.vendor", "os.family", "os.id", "os.version", *GPU_NAMES}
 MAX_LOST_GPUS = 64
-
-Result = Union[bool, frozenset[str]]  # of label_expression.decide
-
-
-class Results(NamedTuple):
-    """What one `when` means to each release."""
-
-    typed: Result  # 0.1.0 saw only typed labels
-    plain: Result  # 1.0.0 saw discovered ones too, and took a count of 0 for true
-    wanted: Result
 
 
 def needs_discovery(variables: Variables) -> bool:
@@ -84,10 +72,8 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
     labels, unknown = _merge_labels(typed, facts)
     decisions = {}
     for name, written in _conditions(variables).items():
-        unit = _unit_name(name)
         when = with_false_zeros(written, COUNTS - typed.keys())
-        results = Results(decide(written, typed, ()), decide(written, labels, unknown), decide(when, labels, unknown))
-        applies = results.wanted if switch else _without_surprise(unit, results, facts, variables)
+        applies = decide(when, labels, unknown)
         if isinstance(applies, frozenset):
             if not applies:  # rendering the units reports an ambiguous label
                 continue
@@ -97,10 +83,10 @@ def with_discovered(typed: Mapping[str, Any], variables: Variables) -> dict[str,
             )
         if not applies and _would_match_more_gpus(when, labels, unknown, typed):
             _refuse_removal(name, labels[GPU_COUNT], facts, variables)
-        if results.wanted is (not applies):
-            _warn_of_earlier_result(name, applies, variables)
-        if applies != results.plain:
-            decisions[f"{DECIDED}{unit}"] = applies
+        if not switch and applies != decide(written, typed, ()):
+            _refuse_unasked_change(name, applies, facts, variables)
+        if applies != decide(written, labels, unknown):
+            decisions[f"{DECIDED}{_unit_name(name)}"] = applies
     return {**decisions, **labels}
 
 
@@ -122,14 +108,15 @@ def _refuse_removal(name: str, count: int, facts: Mapping[str, Any], variables: 
         )
 
 
-def _warn_of_earlier_result(name: str, applies: bool, variables: Variables) -> None:
-    if _is_overridden(_unit_name(name), variables):
-        return
-    change = "removing" if applies else "adding"
-    Display().warning(
-        f"Not {change} {name} because of a discovered label alone: its when condition had another result in an "
-        f"earlier release. {SWITCH_HINT}"
-    )
+def _refuse_unasked_change(name: str, applies: bool, facts: Mapping[str, Any], variables: Variables) -> None:
+    """Raise InvalidVariable if discovery would add or remove a unit in an asked.json that predates it (0.1.0)."""
+    unit = _unit_name(name)
+    is_change = applies != (unit in (facts.get("applied") or ()))
+    if facts.get("predates_discovery") and is_change and not _is_overridden(unit, variables):
+        raise InvalidVariable(
+            f"A discovered label would {'add' if applies else 'remove'} {name}, but the host was set up without "
+            f"discovery. Set {SWITCH} to true to follow discovered labels, or to false to ignore them. Then run plan."
+        )
 
 
 def as_role_discovery(facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -151,26 +138,6 @@ def _switch(variables: Variables) -> bool | None:
     variables.check_boolean(SWITCH)
     value = variables.get(SWITCH)
     return None if value is UNSET or is_empty(value) else bool(boolean(value))
-
-
-def _without_surprise(unit: str, results: Results, facts: Mapping[str, Any], variables: Variables) -> Result:
-    """Return the wanted result, unless an earlier release would have left the host as it is. Raises InvalidVariable."""
-    typed, plain, wanted = results
-    if not _child(facts, "labels") or typed == plain == wanted:
-        return wanted
-    applied = facts.get("applied")
-    if isinstance(applied, list):
-        # An older helper lacks the fact, and it is None if the state file is damaged.
-        if typed != wanted and facts.get("predates_discovery", bool(applied)) is not False:
-            return unit in applied
-        return True if plain is True and unit in applied else wanted
-    is_plan = variables.values.get("ansible_check_mode") or variables.values.get(PLANNING)
-    if wanted is False and not is_plan and not _is_overridden(unit, variables):
-        raise InvalidVariable(
-            f"A discovered label alone would remove {unit}, and the host's applied units could not be read. Discover "
-            f"the labels as root or through the helper. {SWITCH_HINT}"
-        )
-    return wanted
 
 
 def _unit_name(written: str) -> str:

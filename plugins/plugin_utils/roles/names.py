@@ -52,7 +52,7 @@ INPUTS = {
 }
 # Those that plugins set: inventory variables, facts, and the statistics that AWX passes to a workflow's next job.
 OUTPUTS = """converge_before_devices converge_join_token_ref converge_reboot_required converge_started converge_status
-    devices_status discovery fleet_export fleet_labels fleet_sources fleet_summary layout_waits planning pool_config
+    devices_status discovery fleet_export fleet_labels fleet_sources fleet_summary layout_waits pool_config
     profile_config program_pass node_statuses patch reboot report reset rollout run step task_error"""
 SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
 KNOWN = SETTABLE | {f"bcd_{name}" for name in OUTPUTS.split()}

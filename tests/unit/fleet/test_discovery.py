@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 import pytest
-from ansible.utils.display import Display
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
@@ -59,10 +58,9 @@ def variables(when, pool=None, **more):
 
 
 def has_unit(when, host, applied=("iommu",), predates=False, **more):
-    """`predates` is None for a helper that lacks the fact."""
     found = discovery(host)
     found["ansible_facts"]["bcd"]["applied"] = None if applied is None else list(applied)
-    found["ansible_facts"]["bcd"].update({} if predates is None else {"predates_discovery": predates})
+    found["ansible_facts"]["bcd"]["predates_discovery"] = predates
     return "iommu" in units_of(variables(when, bcd_discovery=found, **more))
 
 
@@ -215,53 +213,28 @@ def test_a_discovered_0_is_false_and_a_typed_0_exists(key):
     assert not has_unit(f"rack or {key}", host, applied=())
     assert has_unit(f"{key} and os.id", host, applied=(), bcd_labels={key: 0})
     assert has_unit(key, machine("0x2330"), applied=())
-    assert has_unit(key, host), "release 1.0.0 applied it"
 
 
-@pytest.mark.parametrize("predates", [True, None])
 @pytest.mark.parametrize("when", ["not gpu.count", "cpu.vendor != amd", "os.id not in [rocky]", "not gpu.product"])
-def test_discovery_alone_removes_nothing_from_a_host_of_the_first_release(when, predates):
+def test_discovery_alone_removes_nothing_from_a_host_of_the_first_release(when):
     host = machine("0x2330")
-    assert has_unit(when, host, predates=predates)
-    assert not has_unit(when, host, applied=["sysctl"], predates=predates)
-    assert not has_unit(f"({when}) and rack", host, predates=predates)
-    assert not has_unit(when, host, predates=predates, pool={"overrides": {"iommu": None}})
-    assert not has_unit(when, host, predates=predates, bcd_fleet_discovery="yes")
+    with pytest.raises(InvalidVariable, match=r"would remove IOMMU.* Set bcd_fleet_discovery to true"):
+        has_unit(when, host, predates=True)
+    assert not has_unit(when, host, applied=["sysctl"], predates=True)
+    assert not has_unit(f"({when}) and rack", host, predates=True)
+    assert not has_unit(when, host, predates=True, pool={"overrides": {"iommu": None}})
+    assert not has_unit(when, host, predates=True, bcd_fleet_discovery="yes")
     assert not has_unit(when, host)
 
 
-@pytest.mark.parametrize("predates", [True, None])
-def test_discovery_alone_adds_nothing_to_a_host_of_the_first_release(predates):
+def test_discovery_alone_adds_nothing_to_a_host_of_the_first_release():
     when, host = "cpu.vendor == amd", machine()
-    assert not has_unit(when, host, ["sysctl"], predates)
-    assert has_unit(when, host, ["iommu"], predates)
-    assert has_unit(when, host, ["sysctl"], predates, bcd_labels={"cpu.vendor": "amd"})
-    assert has_unit(when, host, ["sysctl"], predates, bcd_fleet_discovery=True)
+    with pytest.raises(InvalidVariable, match="would add IOMMU"):
+        has_unit(when, host, ["sysctl"], predates=True)
+    assert has_unit(when, host, ["iommu"], predates=True)
+    assert has_unit(when, host, ["sysctl"], predates=True, bcd_labels={"cpu.vendor": "amd"})
+    assert has_unit(when, host, ["sysctl"], predates=True, bcd_fleet_discovery=True)
     assert has_unit(when, host, ["sysctl"])
-    assert has_unit(when, host, [], None)
-
-
-def test_a_unit_that_is_left_as_it_is_gets_a_warning(monkeypatch):
-    warnings = []
-    monkeypatch.setattr(Display(), "warning", warnings.append)
-    has_unit("cpu.vendor != amd", machine(), predates=True)
-    has_unit("cpu.vendor == amd", machine(), [], predates=True)
-    has_unit("cpu.vendor == amd", machine(), predates=True)
-    has_unit("cpu.vendor != amd", machine(), predates=True, bcd_converge_overrides={"iommu": None})
-    assert [text.partition(" because")[0] for text in warnings] == ["Not removing IOMMU", "Not adding IOMMU"]
-
-
-def test_an_unknown_label_fails_no_host_of_the_first_release():
-    assert not has_unit(H100, machine("0x7777"), ["sysctl"], predates=True)
-    assert has_unit(f"not {H100}", machine("0x7777"), predates=True)
-
-
-def test_a_discovery_without_root_removes_no_unit_that_the_first_release_may_have_applied():
-    with pytest.raises(InvalidVariable, match="as root"):
-        has_unit("cpu.vendor != amd", machine(), applied=None)
-    assert not has_unit("cpu.vendor != amd", machine(), applied=None, ansible_check_mode=True)
-    assert not has_unit("cpu.vendor != amd", machine(), applied=None, bcd_planning=True)
-    assert has_unit("cpu.vendor == amd", machine(), applied=None)
 
 
 def test_a_site_can_decline_discovery():

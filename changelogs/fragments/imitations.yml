@@ -5,6 +5,11 @@ bugfixes:
     on the host. It is now removed like any other unit that is not skipped.
 removed_features:
   - >-
+    bcd_devices role - ``bcd_devices_max_disruption``, which had no effect.
+  - >-
+    bcd_converge role - ``bcd_converge_mode``. All units converge in one pass, and ``tasks`` is refused. Delete the
+    variable.
+  - >-
     doctor playbook - the check ``driver-components``, which searched apt's history for packages that release 1.1.0 had
     removed. To restore such packages, set ``components`` on the ``nvidia-driver`` unit.
   - >-

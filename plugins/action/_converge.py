@@ -8,25 +8,21 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from ansible.utils.display import Display
-
-from ..module_utils.converge.summary import join_messages
 from ..plugin_utils.ansible_internals.actions import load_action, without_traces
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import read_node_spec
 from ..plugin_utils.roles import join, releases
 from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
-from ..plugin_utils.roles.options import ONLY, read_mode, without_kept
+from ..plugin_utils.roles.options import refuse_mode
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, failed, merge_passes, with_converge_again
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.units import leaves_units_alone, manages_units, named_units
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.terminal.plans import without_state_files
-from ..plugin_utils.terminal.text import sanitize
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.batch import Batch
 from ..plugin_utils.transport.request import Call
-from ..plugin_utils.variables import InvalidVariable, Variables, empty_error
+from ..plugin_utils.variables import InvalidVariable, Variables
 from . import _devices, _section
 
 BEFORE_DEVICES = "bcd_converge_before_devices"  # set by the shipped playbooks
@@ -82,14 +78,12 @@ class ActionModule(_section.ActionModule):
 
     def _converge(self, host: Variables) -> dict[str, Any]:
         is_check = bool(self._task.check_mode)
-        mode = read_mode(host)
+        refuse_mode(host)
         tags = selection(host.values, self._task.tags)
         options = self._read_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
             return skipped(_section.NO_UNITS)
-        if mode == "tasks" and not is_check:
-            result = self._converge_each_unit(options, host)
-        elif _takes_holds_along(host):
+        if _takes_holds_along(host):
             self.batch = Batch([_devices.first_request(self._task, host)])
             result = self._run_section("host_section", options, host)
             self.batch.save(host.values["inventory_hostname"])
@@ -119,26 +113,6 @@ class ActionModule(_section.ActionModule):
             batch.save(host.values["inventory_hostname"])
         return list(holds.get("released", ()))
 
-    def _converge_each_unit(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
-        """Run a pass for each unit that has work to do, then one that records and evaluates all units."""
-        if host.get(ONLY) is None:
-            raise empty_error(ONLY, None, "a value, or unset it")
-        plan = self._run_section("host_plan", {**options, "fail_on": "never"}, host)
-        if plan.get("failed"):
-            return plan
-        passes = []
-        each = {**options, "fail_on": options.get("fail_on") or "failed"}  # a later unit may end a wait
-        for unit in (unit for unit in without_kept(plan["todo"], options) if unit in options.get("only", [unit])):
-            passes.append(self._run_section("host_section", {**each, "only": [unit]}, host))
-            _print_pass(host.values["inventory_hostname"], unit, passes[-1])
-        errors = [str(one.get("msg")) for one in passes if one.get("failed")]
-        # A failed unit does not block a join. Without one, select no unit, so that nothing is retried.
-        if not errors or any(one.get("secrets_needed") for one in passes):
-            return merge_passes(*passes, self._run_section("host_section", options, host))
-        last = self._run_section("host_section", {**options, "only": [], "fail_on": "never"}, host)
-        messages = dict.fromkeys([*errors, last.get("msg") or last["section"]["message"]])
-        return failed(merge_passes(*passes, last), join_messages(filter(None, messages)))
-
     def _join(self, first: dict[str, Any], options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a second pass with the join token, which is looked up here and nowhere else."""
         try:
@@ -162,17 +136,3 @@ def _precedes_holds(host: Variables) -> bool:
 def _takes_holds_along(host: Variables) -> bool:
     """Return whether the role bcd_devices follows with the same NodeSpec. Variables could depend on this result."""
     return _precedes_holds(host) and read_node_spec(host) is not None
-
-
-def _print_pass(host: str, unit: str, result: dict[str, Any]) -> None:
-    """Print a line on the pass of one unit, like that of an item of a loop."""
-    if result.get("failed"):
-        outcome = "failed"
-    elif unit in result.get("unconverged", ()):
-        outcome = "waiting"
-    elif result.get("changed"):
-        outcome = "changed"
-    else:
-        outcome = "ok"
-    # Standard output may be a callback's JSON.
-    Display().display(sanitize(f"{outcome}: [{host}] => (unit={unit})"), stderr=True)

@@ -26,8 +26,7 @@ description:
   - During the run, shows a progress line at the bottom of the terminal, with the number of hosts that have finished the
     task and the hosts that have been running longest. The line is erased before any other output and at the end. It is
     not shown with C(--step) or the task debugger.
-  - All units of a host run in one task, so the line cannot show their progress. C(bcd_converge_mode=tasks) prints a
-    line for each unit.
+  - All units of a host run in one task, so the line cannot show their progress.
   - The line overwrites prompts from C(ssh) itself, such as whether to trust a host key. Accept the keys beforehand, or
     set O(progress=never).
 options:

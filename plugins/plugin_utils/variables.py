@@ -38,7 +38,6 @@ NEVER_EMPTY = {
     "bcd_converge_wire_units": "the host's units, or [] for none",
     "bcd_converge_max_disruption": "none, service or gpu",
     "bcd_devices_assignments": "the host's assignments, or [] to release every hold",
-    "bcd_devices_max_disruption": "none, service or gpu",
     "bcd_reboot_cordon": "true or false",
     "bcd_reboot_slurm": "true or false",
     "bcd_awx_validate_certs": "true or false",

@@ -182,7 +182,7 @@ def test_the_other_modules_and_task_keywords(tmp_path):
         "slurm": [task("slurm_node", {"state": state, "timeout": 0}) for state in ("drained", "resumed")],
         "background": [task("cpu", SETTINGS["cpu"], **{"async": 120, "poll": 1})],
         "hidden": [task("cpu", SETTINGS["cpu"], no_log=True), task("host_status", {}), task("host_gather", {})],
-        "stepwise": [role("bcd_converge", vars={"bcd_converge_mode": "tasks"})],
+        "whole": [role("bcd_converge")],
     }
     units = {**SYSCTL, "nvidia-driver": {"branch": "580"}}
     hosts = build(tmp_path, dict.fromkeys(tasks, units), {"gpu": PROFILES["h100"]})
@@ -197,7 +197,7 @@ def test_the_other_modules_and_task_keywords(tmp_path):
         "slurm-01: slurm-node: ",
         "background-01 waits: cpu: ",
         "hidden-01: A task waits or needs attention",
-        "stepwise-01: nvidia-driver: Skipped the driver",
+        "whole-01: nvidia-driver: Skipped the driver",
     )
     warnings = play(hosts, tasks)
     assert len(warnings) == len(expected), "\n".join(warnings)

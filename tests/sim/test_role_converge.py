@@ -153,7 +153,7 @@ def test_a_first_pass_converges_and_a_second_changes_nothing(site: Open) -> None
 
 
 def test_check_mode_makes_one_plan_and_changes_nothing(site: Open) -> None:
-    one = site(bcd_converge_mode="tasks")  # in check mode, this runs the one task of the mode `single`
+    one = site()
     before = one.digest()
     checked = one.role({**BRIDGED, **ISOLATED}, "--check", "--diff")
     assert checked.rc == 0, checked.text
@@ -208,43 +208,6 @@ def test_a_failure_prints_its_reason_without_the_whole_result(site: Open) -> Non
     assert "unconverged:" not in played.out
 
 
-# -- a task a unit
-
-
-def test_tasks_mode_converges_unit_by_unit(site: Open) -> None:
-    one = site()
-    first = one.role(BRIDGED, mode="tasks", generation=3)
-    assert first.rc == 0, first.text
-    assert first.recap == {"ok": 1, "changed": 1}, first.text
-    lines = [line for line in first.text.splitlines() if line.startswith("changed: ")]
-    assert lines == [f"changed: [{HOST}] => (unit={unit})" for unit in ("kernel-modules", "sysctl")]
-    fact = first.status["ansible_facts"]["bcd_converge_status"]
-    assert fact["changed"] is True
-    assert fact["todo"] == []
-    assert [unit["changed"] for unit in fact["units"]] == [True, True]
-    assert [step["action"] for step in fact["units"][0]["steps"]].count("Load kernel module tun") == 1
-    assert first.status["section"]["state"] == "CONVERGED"
-    assert first.status["section"]["observed_generation"] == 3
-
-
-@pytest.mark.matrix
-def test_tasks_mode_continues_after_a_failed_unit_and_reports_all(site: Open) -> None:
-    one = site(bcd_converge_units={**MIXED, "kernel-modules": {"load": ["no_such_module", "tun"]}, **ISOLATED})
-    ran = one.play([{**ROLE, "vars": {"bcd_converge_mode": "tasks"}}])
-    assert ran.rc == 2, ran.text
-    assert one.host.read("/proc/sys/vm/swappiness") == "10\n"
-    (report,) = ran.results("fail")
-    assert one.host.calls("modprobe").count(["modprobe", "--", "no_such_module"]) == 1
-    for expected in (
-        "modprobe -- no_such_module exited with 1",
-        "net.bridge.bridge-nf-call-iptables: known after kernel module no_such_module is loaded",
-        "Unknown unit 'tpu-driver'",
-        "reboot the node",
-    ):
-        assert expected in report["msg"]
-    assert "reboot the node" in ran.custom[HOST]["cpu"]
-
-
 # -- the role's variables: each host of one run is a case
 
 WAITING, REFUSED = {"sysctl": {"no.such_key": 1}}, {"sysctl": {"kernel.core_pattern": "|/x"}}
@@ -257,17 +220,15 @@ WIRE = [
 NULLS = dict.fromkeys(("known", "secrets", "signed_spec", "site"), "{{ nothing }}")
 # The variables of each host, without the role's prefix.
 CASES: dict[str, dict[str, Any]] = {
-    "strict": {"units": WAITING, "fail_on": "progressing"},
-    "lenient": {"units": REFUSED, "fail_on": "never", "mode": "tasks"},
-    "only": {"units": BRIDGED, "only": ["kernel-modules"], "mode": "tasks"},
-    "limited": {"units": RELOAD, "max_disruption": "none", "mode": "tasks"},
+    "strict": {"units": WAITING, "fail_on": "progressing", "mode": "single"},
+    "lenient": {"units": REFUSED, "fail_on": "never"},
+    "only": {"units": BRIDGED, "only": ["kernel-modules"]},
+    "limited": {"units": RELOAD, "max_disruption": "none"},
     "typed": {"units": {"sysctl": {"vm.swappiness": "{{ zero }}"}}, "generation": "{{ zero + 5 }}", **NULLS},
     "wire": {"wire_units": WIRE, "fail_on": "never"},
-    "null_only": {"units": SYSCTL, "only": None, "mode": "tasks"},
-    "bad_mode": {"units": SYSCTL, "mode": "Tasks"},
+    "bad_mode": {"units": SYSCTL, "mode": "tasks"},
     "listed": {"units": [SYSCTL]},
     "unset": {},
-    "unset_tasks": {"mode": "tasks"},
 }
 
 
@@ -280,9 +241,8 @@ class Cases:
         self.host = hosts.host
         self.host("limited").run("modprobe", "kvm_intel")
         self.host("limited").write(NESTED, "N\n")
-        for name in ("unset", "unset_tasks"):
-            self.host(name).write(APPLIED, json.dumps({"version": 1, "units": SYSCTL}), 0o600)
-            self.host(name).write(SYSCTL_FILE, "vm.swappiness = 10\n")
+        self.host("unset").write(APPLIED, json.dumps({"version": 1, "units": SYSCTL}), 0o600)
+        self.host("unset").write(SYSCTL_FILE, "vm.swappiness = 10\n")
         play = {"hosts": "all", "gather_facts": False, "vars": {"nothing": None, "zero": 0}, "tasks": [ROLE]}
         (scratch / "play.yml").write_text(json.dumps([play]), encoding="utf-8")
         self.events = controller.playbook(str(scratch), hosts.inventory, "play.yml", as_json=True).events()
@@ -325,7 +285,6 @@ def test_only_applies_the_named_units_and_plans_the_rest(cases: Cases) -> None:
 
 
 def test_steps_above_max_disruption_are_deferred_and_reported(cases: Cases) -> None:
-    """The mode `tasks` ends with the task of the mode `single`, so both have to pass the limit on."""
     (unit,) = cases.status("limited")["units"]
     assert [wait["reason"] for wait in unit["pending"]] == ["HeldBack"]
     assert "it needs bcd_converge_max_disruption: " in unit["pending"][0]["message"]
@@ -347,8 +306,7 @@ def test_a_section_in_wire_format_is_accepted_and_validated(cases: Cases) -> Non
 @pytest.mark.parametrize(
     ("name", "message"),
     [
-        ("null_only", "bcd_converge_only is null"),
-        ("bad_mode", "Invalid bcd_converge_mode Tasks: use single or tasks."),
+        ("bad_mode", "bcd_converge_mode was removed: all units converge in one pass. Delete the variable."),
         ("listed", 'Invalid bcd_converge_units [{"sysctl": {"vm.swappiness": 10}}]: use a mapping of unit names to'),
     ],
 )
@@ -357,11 +315,10 @@ def test_an_invalid_variable_fails_the_host_before_any_change(cases: Cases, name
     assert cases.host(name).changes() == []
 
 
-@pytest.mark.parametrize("name", ["unset", "unset_tasks"])
-def test_a_missing_section_is_an_error_and_is_not_treated_as_empty(cases: Cases, name: str) -> None:
-    assert "bcd_converge_units is not defined. Set it to the host's units" in cases.failure(name)
-    assert cases.host(name).changes() == []
-    assert cases.host(name).read(SYSCTL_FILE)
+def test_a_missing_section_is_an_error_and_is_not_treated_as_empty(cases: Cases) -> None:
+    assert "bcd_converge_units is not defined. Set it to the host's units" in cases.failure("unset")
+    assert cases.host("unset").changes() == []
+    assert cases.host("unset").read(SYSCTL_FILE)
 
 
 # -- the modules by themselves

@@ -56,7 +56,7 @@ WITH_FAILING_UNIT = {**SECTION, "kernel-modules": {"load": ["no_such_module"]}}
 CASES: dict[str, dict[str, Any]] = {
     "plain": {"node_id": "node_01", "site": "fra", "overrides": {"gpu-settings": None}},
     "strict": {"fail_on": "progressing"},
-    "signed": {**SIGNED, "mode": "tasks"},
+    "signed": SIGNED,
     "wrong": {"units": {**SECTION, "cpu": {"isolate": "1"}}},
     "missing": {"join_token": None, "fail_on": "never"},
     "sealed": {},
@@ -71,7 +71,6 @@ CASES: dict[str, dict[str, Any]] = {
     },
     "compromised": SIGNED,
     "failing": {"units": WITH_FAILING_UNIT},
-    "failing-tasks": {"units": WITH_FAILING_UNIT, "mode": "tasks"},
 }
 
 
@@ -245,12 +244,11 @@ def test_a_host_receives_only_the_secret_that_its_section_names(site, first):
     assert "needs the secret 'vault:root'" in run.errors[0]
 
 
-@pytest.mark.parametrize("case", ["failing", "failing-tasks"])
-def test_a_failed_unit_does_not_block_the_join(site, first, case):
-    run = HostRun(first, case)
+def test_a_failed_unit_does_not_block_the_join(site, first):
+    run = HostRun(first, "failing")
     assert run.failed
     assert "modprobe -- no_such_module exited with 1" in run.results("fail")[0]["msg"]
-    assert site.host(case).read("/etc/gate/open") == ""
+    assert site.host("failing").read("/etc/gate/open") == ""
 
 
 def test_check_mode_plans_the_join_without_a_lookup(tmp_path):

@@ -38,7 +38,6 @@ def test_converge_fails_the_hosts_with_invalid_variables(tmp_path):
         "null": ("bcd_devices_assignments", None),
     }
     variables = {host: dict([slip]) for host, slip in slips.items()}
-    variables["limit"]["bcd_converge_mode"] = "tasks"
     variables["good"] = {
         "bcd_converge_overrides": OVERRIDES,
         **dict.fromkeys(("bcd_converge_only", "bcd_devices_assignments"), "{{ missing | default(omit) }}"),
@@ -55,7 +54,7 @@ def test_converge_fails_the_hosts_with_invalid_variables(tmp_path):
 
 
 def test_a_unit_tag_applies_that_unit_and_no_holds(tmp_path):
-    variables = {"one": {"bcd_devices_assignments": [], "bcd_converge_mode": "tasks"}}
+    variables = {"one": {"bcd_devices_assignments": []}}
     hosts = build(tmp_path, {"one": UNITS}, variables=variables)
     played = hosts.play("converge", "--tags", "kernel_modules,sysctl", "--skip-tags", "sysctl", as_json=True)
     assert played.rc == 0, played.out

@@ -86,7 +86,7 @@ def test_a_reboot_is_verified_against_the_signed_spec(site: Site) -> None:
 INPUTS: dict[str, dict[str, Any]] = {
     "valid": {"bcd_converge_signed_spec": spec(generation=7)},
     "unsigned": {"bcd_converge_units": SECTION, "bcd_devices_assignments": []},
-    "malformed": {"bcd_converge_signed_spec": "nonsense", "bcd_converge_mode": "tasks"},
+    "malformed": {"bcd_converge_signed_spec": "nonsense"},
     "unavailable": {"bcd_converge_signed_spec": "{{ lookup('ansible.builtin.file', '/nowhere') | from_json }}"},
 }
 
@@ -177,7 +177,7 @@ def test_the_playbook_binds_and_releases_signed_holds(tmp_path: Path) -> None:
     assert site.host.read(MEMORY) == accepted
 
     # A spec of devices alone leaves the host's configuration alone.
-    gone = site.play(CONVERGE, bcd_converge_signed_spec=spec(6, host=None, devices=[]), bcd_converge_mode="tasks")
+    gone = site.play(CONVERGE, bcd_converge_signed_spec=spec(6, host=None, devices=[]))
     assert gone.failed is False, gone.errors
     assert gone.results("_devices")[0]["released"] == ["alloc_1"], gone.errors
     assert gone.results("_section") + gone.results("_converge") == []

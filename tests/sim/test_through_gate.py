@@ -27,7 +27,7 @@ ROLE = {"ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_converge"
 SAY = {"ansible.builtin.debug": {"msg": "{{ ansible_facts.bcd_layout_waits }}"}}
 WIRED = [{"unit": "container-toolkit", "settings": "{}"}, {"unit": "mig-layout", "settings": '{"layout":"3g.40gb:2"}'}]
 WAYS: dict[str, dict[str, Any]] = {
-    "by_unit": {"bcd_converge_mode": "tasks"},
+    "plain": {},
     "module": {"bcd_program_pass": False, "bcd_converge_wire_units": WIRED},
     "overrides": {"bcd_converge_overrides": {"mig_layout": {"layout": "7g.80gb"}}},
 }
@@ -107,7 +107,7 @@ def test_the_role_also_leaves_the_idle_gpu_unchanged(tmp_path: Path) -> None:
     assert {way: instances(site.host(f"{way}-01")) for way in WAYS} == {way: [[], []] for way in WAYS}
     waits = {task["host"]: task["result"]["msg"] for task in ran.events["tasks"] if task["action"] in SAY}
     assert waits.pop("overrides-01").startswith("The layout in bcd_converge_overrides is waiting for GPU 0 (process 42")
-    assert waits == dict.fromkeys(("by_unit-01", "module-01"), WAITS)
+    assert waits == dict.fromkeys(("plain-01", "module-01"), WAITS)
 
 
 @pytest.mark.matrix

@@ -24,7 +24,7 @@ FAIL_ON_VARIABLE = f"{PREFIX}fail_on"
 CONDITION_EVENTS = "bcd_config_condition_events"
 FROM_NODE_SPEC = ("complete", "node_spec", "rejected", "describe_node", "describe_units")
 # The role acknowledges what it has delivered, and fails only after that.
-MODULE_ONLY = ("acknowledge", "fail_on", "planned_changes", "writer", *FROM_NODE_SPEC)
+MODULE_ONLY = ("acknowledge", "fail_on", "max_disruption", "planned_changes", "writer", *FROM_NODE_SPEC)
 
 
 def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool = False) -> dict[str, Any] | None:

@@ -30,11 +30,11 @@ INPUTS = {
         kubelet_kubeconfig kubelet_node_name kubelet_root_dir kubelet_runtime_socket members metrics_directory no_proxy
         proxy python signing_key join_pin join_record""",
     "bcd_converge": """allow_older_generation fail_on force_leave generation ignore_rollout join_token keep_units known
-        label max_disruption mode node_id only overrides secrets signed_spec site spare_driver take_over target
+        label max_disruption node_id only overrides secrets signed_spec site spare_driver take_over target
         units wire_units""",
     "bcd_device_plugin": "api gpu_resource grpcio_package kubelet_services mig_resource slot_resource state",
     "bcd_devices": """allow_older_generation assignments events_ca_path events_headers events_url exclusive fail_on
-        generation ignore_rollout instances max_cdi_version max_disruption node_id passthrough signed_spec signing_key
+        generation ignore_rollout instances max_cdi_version node_id passthrough signed_spec signing_key
         slot_count state take_over""",
     "bcd_doctor": "capture_dir fail_on",
     "bcd_enroll": "agent helper",
@@ -54,8 +54,9 @@ INPUTS = {
 OUTPUTS = """converge_before_devices converge_join_token_ref converge_reboot_required converge_started converge_status
     devices_status discovery fleet_export fleet_labels fleet_sources fleet_summary layout_waits pool_config
     profile_config program_pass node_statuses patch reboot report reset rollout run step task_error"""
+REMOVED = {"bcd_converge_mode", "bcd_devices_max_disruption"}  # not typos; the role refuses a mode that it lacks
 SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
-KNOWN = SETTABLE | {f"bcd_{name}" for name in OUTPUTS.split()}
+KNOWN = SETTABLE | REMOVED | {f"bcd_{name}" for name in OUTPUTS.split()}
 
 OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 # The playbooks without a dry run of their own, and the roles, have only check mode.

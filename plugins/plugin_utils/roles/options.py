@@ -69,9 +69,10 @@ def without_kept(units: Iterable[str], options: Mapping[str, Any]) -> list[str]:
     return [unit for unit in units if unit in listed or unit not in ORDER]
 
 
-def read_mode(variables: Variables) -> str:
-    """Return bcd_converge_mode. Raises InvalidVariable."""
-    return read_choice(variables, f"{PREFIX}mode", ("single", "tasks"), "single")
+def refuse_mode(variables: Variables) -> None:
+    """Raise InvalidVariable if the variables ask for anything but one pass over all units."""
+    if variables.get(f"{PREFIX}mode") not in (UNSET, "single"):
+        raise InvalidVariable(f"{PREFIX}mode was removed: all units converge in one pass. Delete the variable.")
 
 
 def read_choice(variables: Variables, name: str, choices: Sequence[str], default: str) -> str:

@@ -26,7 +26,7 @@ LABELS = {"bcd_labels", "bcd_fleet_discovery"}
 ROLES = _named("converge", "node") | HOLDS | LABELS
 REPORT = _named("report") | {"bcd_pool", "bcd_site", "bcd_class"}
 MAINTENANCE = _named("verify") | {"bcd_pool", "bcd_site", "bcd_converge_max_disruption"}
-NOT_FOR_ROLLOUT = {f"bcd_converge_{name}" for name in "fail_on force_leave ignore_rollout mode spare_driver".split()}
+NOT_FOR_ROLLOUT = {f"bcd_converge_{name}" for name in "fail_on force_leave ignore_rollout spare_driver".split()}
 # Beside the options in maintenance_settings.py
 READS = {
     "adopt": {"bcd_adopt_file"},

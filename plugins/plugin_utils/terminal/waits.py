@@ -23,7 +23,6 @@ from ..play_hosts import host_pattern
 from ..sentences import join_lines
 from .text import sanitize
 
-DEVICES = "devices"
 IS_LOCAL = "local_connection"  # the result key that passes `Caller.is_local` to the callback
 CALLBACK = f"{PREFIX}pass_report"
 
@@ -150,9 +149,8 @@ def _held_back_remedy(unit: UnitResult) -> Remedy:
     if is_held_for_rollout(unit):
         text = "To apply it now, which can break running workloads, add"
         return Remedy(text, arguments=("-e", "bcd_converge_ignore_rollout=true"))
-    role = "bcd_devices" if unit["unit"] == DEVICES else "bcd_converge"
     limit = "gpu" if any(step["disruption"] == "gpu" for step in steps_left(unit)) else "service"
-    return Remedy("To allow this once, add", arguments=("-e", f"{role}_max_disruption={limit}"))
+    return Remedy("To allow this once, add", arguments=("-e", f"bcd_converge_max_disruption={limit}"))
 
 
 def _is_drainable(unit: UnitResult) -> bool:

@@ -3,5 +3,4 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 ---
 # The other variables have no default here, so the modules' defaults apply (see meta/argument_specs.yml).
-bcd_converge_mode: single
 bcd_converge_label: "{{ inventory_hostname }}"

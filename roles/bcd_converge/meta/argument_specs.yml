@@ -60,14 +60,6 @@ argument_specs:
             description: The unit's settings, as a string that contains one JSON object.
             type: raw
             required: true
-      bcd_converge_mode:
-        description:
-          - V(single) converges all units in one pass.
-          - V(tasks) plans the host, converges each unit that needs changes with its own line on standard error, and
-            finishes with a pass over the whole section.
-        type: str
-        choices: [single, tasks]
-        default: single
       bcd_converge_fail_on:
         description:
           - Which outcomes fail the role on a host. The role fails once, after all units were processed.

@@ -182,10 +182,6 @@ argument_specs:
         description:
           - The control plane's ID for this node, which is included in events. Required with O(bcd_devices_signing_key).
         type: str
-      bcd_devices_max_disruption:
-        description: Has no effect, because all steps for holds have the disruption level V(none).
-        type: str
-        choices: [none, service, gpu]
       bcd_devices_signed_spec:
         description:
           - A signed spec for this host, as returned by M(bettercompute.bcd.sign_spec). Defaults to

@@ -48,14 +48,13 @@ def drop_record(node):
     node.machine.put(f"{STATE}/asked.json", json.dumps(asked))
 
 
-@pytest.mark.parametrize("mode", ["single", "tasks"])
 @pytest.mark.parametrize("inventory", [{}, {"bcd_converge_units": {}}, {"bcd_converge_wire_units": []}])
-def test_an_inventory_without_units_plans_and_repairs_the_accepted_ones(node, inventory, mode):
+def test_an_inventory_without_units_plans_and_repairs_the_accepted_ones(node, inventory):
     before = node.remembered()
     assert not node.role("host", check=True, **inventory)["changed"]
 
     node.machine.files.pop("/etc/sysctl")
-    result = node.role("host", bcd_converge_mode=mode, **inventory)
+    result = node.role("host", **inventory)
 
     assert result["changed"]
     assert result["section"]["state"] == "CONVERGED"

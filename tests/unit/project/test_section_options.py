@@ -65,9 +65,8 @@ def test_every_option_is_documented() -> None:
     }
 
 
-def test_the_role_s_variables_are_the_options_and_the_mode() -> None:
+def test_the_role_s_variables_are_the_options_and_the_overrides() -> None:
     variables = {name: shape(option) for name, option in role_options().items()}
-    assert variables.pop("bcd_converge_mode")["choices"] == ["single", "tasks"]
     assert variables.pop("bcd_converge_overrides")["type"] == "dict"
     options = {name: shape(option) for name, option in OPTIONS.items() if name not in MODULE_ONLY}
     assert variables == {f"bcd_converge_{name}": option for name, option in options.items()}

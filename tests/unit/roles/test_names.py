@@ -102,7 +102,7 @@ def test_a_dry_run_of_maintenance_stops_a_role_unless_maintenance_runs_it(prefix
 @pytest.mark.parametrize(
     ("name", "meant"),
     [
-        ("bcd_max_disruption", "bcd_converge_max_disruption or bcd_devices_max_disruption"),
+        ("bcd_max_disruption", "bcd_converge_max_disruption"),
         ("bcd_device_assignments", "bcd_devices_assignments"),
         ("bcd_converge_unit", "bcd_converge_units"),
         ("bcd_only", "bcd_converge_only"),

@@ -120,11 +120,6 @@ def test_a_module_gets_no_advice_that_only_a_role_could_follow(reason):
     assert describe_for_task(unit(reason), "a", Caller(is_role=False)) == ["a waits: cpu: It waits."]
 
 
-def test_held_back_holds_name_the_variable_of_their_own_role():
-    [line] = describe_for_task({**unit("HeldBack"), "unit": "devices"}, "a")
-    assert line.endswith("-e bcd_devices_max_disruption=service")
-
-
 @pytest.mark.parametrize(("reason", "hint"), [("RebootRequired", "blocked"), ("Busy", "by_site"), ("Busy", "by_hold")])
 def test_the_callback_offers_no_playbook_that_would_refuse(reason, hint):
     result = unit(reason)

@@ -12,8 +12,7 @@
 # verification, the host fails before its configuration is written.
 #
 # Also applies the role bcd_device_plugin to hosts that have bcd_device_plugin_state, which a FleetConfig's
-# policy.kubernetes.gpu sets. The policy alone upgrades or removes the plugin, but never installs it or switches
-# it to DRA.
+# policy.kubernetes.gpu sets. The policy alone never switches an installed plugin to DRA.
 #
 # Requires become even if the helper is already running, because only root may change the trusted signers.
 ---
@@ -30,9 +29,6 @@
 
     - name: Check how pods will request GPUs
       when: bcd_device_plugin_api is defined and bcd_device_plugin_state | default('absent') != 'absent'
-      vars:
-        bcd_enroll_policy_state: "{{ 'present' if bcd_device_plugin_installed_api | default('') else 'unasked' }}"
-        bcd_enroll_api_state: "{{ bcd_enroll_policy_state }}"
       block:
         - name: Find the API of an installed device plugin
           ansible.builtin.include_role:
@@ -42,7 +38,6 @@
           ansible.builtin.include_role:
             name: bettercompute.bcd.bcd_device_plugin
             tasks_from: check_api.yml
-          when: bcd_device_plugin_state != 'unasked'
 
     - name: Write the host configuration
       ansible.builtin.import_role:
@@ -64,28 +59,7 @@
         name: bettercompute.bcd.bcd_agent
       when: bcd_enroll_agent | default(true) | bool
 
-    - name: Manage the device plugin
+    - name: Set up the device plugin
+      ansible.builtin.include_role:
+        name: bettercompute.bcd.bcd_device_plugin
       when: bcd_device_plugin_state is defined
-      vars:
-        # The policy's bcd_device_plugin_state reads these. A user's own does not.
-        bcd_enroll_policy_state: "{{ 'present' if bcd_enroll_plugin.stat.exists | default(false) else 'unasked' }}"
-        bcd_enroll_api_state: "{{ bcd_enroll_policy_state if bcd_device_plugin_api == 'dra' else 'unasked' }}"
-      block:
-        - name: Find the device plugin
-          ansible.builtin.stat:
-            path: /etc/systemd/system/bcd-device-plugin.service
-          register: bcd_enroll_plugin
-
-        - name: Report a device plugin that only the policy names
-          ansible.builtin.debug:
-            msg: "{{ bcd_enroll_warning | bettercompute.bcd._warn }}"
-          vars:
-            bcd_enroll_warning: >-
-              The pool has policy.kubernetes.gpu or gpuApi, but a host has no device plugin. To install it, set
-              bcd_device_plugin_state to present for the host or in group_vars.
-          when: bcd_device_plugin_state == 'unasked' and not bcd_enroll_plugin.stat.exists
-
-        - name: Set up the device plugin
-          ansible.builtin.include_role:
-            name: bettercompute.bcd.bcd_device_plugin
-          when: bcd_device_plugin_state != 'unasked'

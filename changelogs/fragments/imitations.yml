@@ -16,6 +16,10 @@ removed_features:
     holds - a host that release 0.1.0 set up now also keeps at most 10,000 undelivered events when root runs the pass.
 breaking_changes:
   - >-
+    enroll playbook - it installs the device plugin in a pool whose ``policy.kubernetes`` has ``gpu: device-plugin``,
+    ``gpu: true`` or ``gpuApi: dra``, where it used to warn that a host has none. To stay without the plugin, set ``gpu:
+    false`` there.
+  - >-
     fleet inventory - a host that release 0.1.0 set up fails with "the host was set up without discovery" where it used
     to warn that a discovered label would add or remove a unit. Set ``bcd_fleet_discovery`` to true or false.
   - >-

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Release 0.1.0 ignored policy.kubernetes.gpu, and 1.0.0 installed the device plugin for it. Both ignored gpuApi."""
+"""A pool's policy installs the device plugin, but switches no installed one to DRA."""
 
 from __future__ import annotations
 
@@ -12,36 +12,33 @@ import pytest
 from tests.compat.versions import simulated
 
 UNIT_FILE = "etc/systemd/system/bcd-device-plugin.service"
+VARIABLES = "bcd_enroll_helper=false bcd_enroll_agent=false bcd_device_plugin_gpu_resource=invalid"
 
 
 def warnings(run):
     return " ".join([run.stderr, *(warning for task in run.tasks for warning in task["warnings"])])
 
 
-def test_the_policy_alone_maintains_a_plugin_but_installs_none(current, tmp_path):
-    trees = current.build_fleet(tmp_path, plain="debian", installed="debian", asked="debian")
-    (trees / "installed-01" / UNIT_FILE).write_text("[Service]\n")
-    own = {"plain-01": {}, "installed-01": {}, "asked-01": {"bcd_device_plugin_state": "present"}}
+def test_the_policy_installs_the_plugin_unless_the_host_declines(current, tmp_path):
+    trees = current.build_fleet(tmp_path, plain="debian", declined="debian")
+    own = {"plain-01": {}, "declined-01": {"bcd_device_plugin_state": "absent"}}
     pool = {"name": "a", "site": "fra", "class": "gpu", "policy": {"kubernetes": {"gpu": "device-plugin"}}}
     pool["hosts"] = simulated(trees, own)["all"]["hosts"]
     fleet = tmp_path / "fleet.yml"
     fleet.write_text(json.dumps({"plugin": "bettercompute.bcd.fleet", "version": 1, "pools": [pool]}))
 
     # The invalid name stops the role at the first step of an installation.
-    options = ("--start-at-task", "Find the device plugin", "-e", "bcd_device_plugin_gpu_resource=invalid")
+    options = ("--check", "-e", VARIABLES)
     run = current.play("enroll", fleet, *options, check=False)
 
     installing = sorted(line.partition(":")[0] for line in run.failures() if "Invalid resource name" in line)
-    assert installing == ["asked-01", "installed-01"]
-    assert run.stats["plain-01"]["failures"] == 0
-    assert run.stats["plain-01"]["changed"] == 0
-    assert "set bcd_device_plugin_state to present" in " ".join(run.results("plain-01")[-1]["msg"].split())
-    assert "The pool has policy.kubernetes.gpu" in warnings(run)
+    assert installing == ["plain-01"]
+    assert run.stats["declined-01"]["failures"] == 0
 
 
 @pytest.mark.matrix
-@pytest.mark.parametrize(("policy", "maintained"), [({}, []), ({"gpu": True}, ["old-01"])])
-def test_the_policys_api_alone_checks_no_cluster_and_switches_no_plugin(current, tmp_path, policy, maintained):
+@pytest.mark.parametrize("policy", [{}, {"gpu": True}])
+def test_the_policys_api_switches_no_installed_plugin(current, tmp_path, policy):
     own = {
         "plain": {},
         "old": {},
@@ -56,11 +53,10 @@ def test_the_policys_api_alone_checks_no_cluster_and_switches_no_plugin(current,
     pool["hosts"] = simulated(trees, {f"{name}-01": variables for name, variables in own.items()})["all"]["hosts"]
     fleet = tmp_path / "fleet.yml"
     fleet.write_text(json.dumps({"plugin": "bettercompute.bcd.fleet", "version": 1, "pools": [pool]}))
-    variables = "bcd_enroll_helper=false bcd_enroll_agent=false bcd_device_plugin_gpu_resource=invalid"
-    run = current.play("enroll", fleet, "--check", "-e", variables, check=False)
+    run = current.play("enroll", fleet, "--check", "-e", VARIABLES, check=False)
     checks = [task for task in run.tasks if task["task"].endswith("Check that the cluster has DRA")]
     with_dra = {task["host"] for task in checks if task["status"] != "skipped"}
-    assert with_dra == {"dra-01", "switch-01", "new-01"}
+    assert with_dra == {"plain-01", "dra-01", "switch-01", "new-01"}
     assert all("Invalid resource name" in line for line in run.failures())
-    assert {line.partition(":")[0] for line in run.failures()} == {*with_dra, *maintained}
+    assert {line.partition(":")[0] for line in run.failures()} == {*with_dra, "old-01"}
     assert "policy.kubernetes.gpuApi does not switch" in warnings(run)

@@ -39,15 +39,12 @@ HUGEPAGES = {"size": "such as 2Mi or 1Gi", "count": "the number of pages"}  # re
 CLUSTER_KEYS = ("apiServer", "caCertSha256", "joinTokenRef")
 SCHEDULER_KEYS = ("gpu", "gpuApi")  # keys of policy.kubernetes that are not settings of k8s-join
 KUBERNETES_KEYS = (*CLUSTER_KEYS, "labels", "taints", "kubernetesVersion", "repository", "nodeIp", *SCHEDULER_KEYS)
-# Release 0.1.0 ignored policy.kubernetes.gpu, so the enroll playbook must tell this value from a user's own `present`.
-BY_POLICY = as_template("{{ bcd_enroll_policy_state | default('present') }}")
-# Release 1.0.0 ignored gpuApi, so it changes no service that runs as a device plugin. See the role's find_api.yml.
-BY_POLICY_API = as_template("{{ bcd_enroll_api_state | default('present') }}")
+# gpuApi switches no running device plugin, whose pods would lose their resource. See the role's find_api.yml.
 POLICY_API = as_template(
     "{{ 'device-plugin' if bcd_device_plugin_installed_api | default('') == 'device-plugin'"
     " else bcd_device_plugin_policy_api }}"
 )
-PLUGIN_STATES = {"deviceplugin": BY_POLICY, "true": BY_POLICY, "false": "absent"}  # by policy.kubernetes.gpu
+PLUGIN_STATES = {"deviceplugin": "present", "true": "present", "false": "absent"}  # by policy.kubernetes.gpu
 PLUGIN_APIS = {"deviceplugin": "device-plugin", "dra": "dra"}  # by policy.kubernetes.gpuApi
 EXCLUSIVE = "exclusive"
 MODES = (*REPLICAS, EXCLUSIVE)
@@ -143,7 +140,7 @@ def device_plugin_variables(kubernetes: Mapping[str, Any]) -> dict[str, Any]:
     if state := PLUGIN_STATES.get(fold_key(str(gpu))):
         variables["bcd_device_plugin_state"] = state
     elif api == "dra":
-        variables["bcd_device_plugin_state"] = BY_POLICY_API
+        variables["bcd_device_plugin_state"] = "present"
     if api is not None:
         variables.update(bcd_device_plugin_api=POLICY_API, bcd_device_plugin_policy_api=api)
     return variables

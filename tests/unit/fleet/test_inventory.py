@@ -19,7 +19,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory 
     is_fleet,
 )
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.layout_waits import layout_waits
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.policy import BY_POLICY, BY_POLICY_API
 
 GATED = {"name": "gpus", "hostConfig": {"mig-layout": {"from": "pool", "when": "gpu == 'h100'"}}}
 
@@ -188,7 +187,7 @@ def test_document_errors_do_not_hide_host_errors(config: Any) -> None:
 
 @pytest.mark.parametrize(
     ("gpu", "state"),
-    [("device-plugin", BY_POLICY), (True, BY_POLICY), (False, "absent"), ("dra", None), (None, None), ({}, None)],
+    [("device-plugin", "present"), (True, "present"), (False, "absent"), ("dra", None), (None, None), ({}, None)],
 )
 def test_the_policy_sets_the_state_of_the_device_plugin(gpu: Any, state: str | None) -> None:
     fleet = build_fleet(document(pool("a", policy={"kubernetes": {"gpu": gpu}})), {}, {"a": []})
@@ -198,10 +197,10 @@ def test_the_policy_sets_the_state_of_the_device_plugin(gpu: Any, state: str | N
 @pytest.mark.parametrize(
     ("kubernetes", "state", "api"),
     [
-        ({"gpuApi": "DRA"}, BY_POLICY_API, "dra"),
+        ({"gpuApi": "DRA"}, "present", "dra"),
         ({"gpu": False, "gpu_api": "dra"}, "absent", "dra"),
         ({"gpuApi": "devicePlugin"}, None, "device-plugin"),
-        ({"gpu": True, "gpuApi": "v1"}, BY_POLICY, "v1"),
+        ({"gpu": True, "gpuApi": "v1"}, "present", "v1"),
     ],
 )
 def test_the_policy_chooses_the_api(kubernetes, state, api):

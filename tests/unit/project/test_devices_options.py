@@ -16,6 +16,7 @@ ROLE = TOP / "roles" / "bcd_devices"
 ROLE_ONLY = {"fail_on", "events_url", "events_headers", "events_ca_path"}
 # The role acknowledges what it delivered, and fails only after that. A NodeSpec sets the others.
 MODULE_ONLY = {
+    "max_disruption",
     "acknowledge",
     "fail_on",
     "writer",

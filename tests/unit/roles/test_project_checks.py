@@ -146,11 +146,7 @@ def test_the_folders_of_nested_imports_count_if_they_lead_to_the_playbook(check)
 
 def test_a_roles_default_does_not_hide_a_lost_variable(check):
     with pytest.raises(AnsibleLookupError, match="bcd_program_python"):
-        check(
-            {"group_vars/all.yml": "bcd_converge_label: rack"},
-            "converge",
-            bcd_converge_label="{{ inventory_hostname }}",
-        )
+        check({"group_vars/all.yml": "bcd_program_python: /opt/py"}, "enroll", bcd_program_python="/usr/bin/python3")
 
 
 @pytest.mark.parametrize(

@@ -43,7 +43,7 @@ def preview_change(occupancy: Occupancy, decision: Decision, rollback_note: str,
 
     planned = {unit["unit"]: unit for unit in change.plan.get("units") or ()}
     unlisted = [unit for unit in planned if unit not in section.units and not section.selects(unit)]
-    kept = [unit for unit in unlisted if planned[unit]["absent"]]  # others keep another writer's settings
+    kept = [unit for unit in unlisted if planned[unit].get("absent", True)]  # others keep another writer's settings
     unlisted += change.plan.get("unlisted", ())
     waiting = [unit for unit in change.plan.get("superseded", ()) if unit in unlisted]
     if work.needs_drain and decision.is_ready:

@@ -70,12 +70,13 @@ def test_the_fact_and_not_the_wording_says_that_a_reboot_had_no_effect() -> None
 
 
 def test_a_reboot_without_effect_is_repeated_only_for_another_reason_or_on_request() -> None:
-    found = one(probe_result(reboot_reasons={"cpu": NO_EFFECT}))
+    found = one(probe_result(reboot_reasons={"cpu": NO_EFFECT}, ineffective_reboots=["cpu"]))
     assert message(found, "RebootIneffective", Effect.STOP_POOL).startswith(
         f"{NO_EFFECT}. The last reboot had no effect"
     )
-    assert one(probe_result(reboot_reasons={"cpu": NO_EFFECT, "iommu": WAITS})).blocker is None
-    assert one(probe_result(reboot_reasons={"cpu": NO_EFFECT}), again=True).blocker is None
+    both = {"cpu": NO_EFFECT, "iommu": WAITS}
+    assert one(probe_result(reboot_reasons=both, ineffective_reboots=["cpu"])).blocker is None
+    assert one(probe_result(reboot_reasons={"cpu": NO_EFFECT}, ineffective_reboots=["cpu"]), again=True).blocker is None
 
 
 def test_holds_prevent_a_reboot_unless_overridden() -> None:

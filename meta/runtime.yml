@@ -118,6 +118,27 @@ plugin_routing:
       redirect: ansible.builtin.ini
     _yaml:
       redirect: ansible.builtin.yaml
+  modules:
+    host_gather:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.adopt, or state=gathered of a unit's module.
+    host_intent:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use bettercompute.bcd.host_plan with signed_spec, which verifies the spec and changes nothing.
+    host_reapply:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.reboot, or converge the host after its reboot.
+    save_inventory:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.adopt.
+    save_report:
+      tombstone:
+        removal_version: 2.0.0
+        warning_text: Use the playbook bettercompute.bcd.plan or bettercompute.bcd.status.
 action_groups:
   # One module a unit of the host's configuration, in the order in which they converge.
   units:
@@ -135,7 +156,7 @@ action_groups:
     - gpu_sharing
     - container_toolkit
     - k8s_join
-  # Every module of the collection. Each accepts max_disruption and signed_spec, so that defaults for the group fit all.
+  # Every public module. Each accepts max_disruption and signed_spec, so that defaults for the group fit all.
   all:
     - kernel_modules
     - sysctl
@@ -156,18 +177,13 @@ action_groups:
     - gpu_reset
     - gpu_verify
     - host_doctor
-    - host_gather
     - host_info
     - host_plan
-    - host_reapply
     - host_section
     - host_status
-    - host_intent
     - host_config
     - kube_node
     - rollout_state
-    - save_inventory
     - slurm_gres
     - slurm_node
-    - save_report
     - sign_spec

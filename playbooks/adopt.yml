@@ -19,7 +19,7 @@
         quiet: true
 
     - name: Gather the settings
-      bettercompute.bcd.host_gather:
+      bettercompute.bcd._adopt:
       register: bcd_gathered
       # The last task fails these hosts.
       ignore_errors: true
@@ -33,8 +33,7 @@
 
     - name: Write the inventory
       run_once: true # noqa: run-once[task] One file for all hosts.
-      bettercompute.bcd.save_inventory:
-        results: bcd_gathered
+      bettercompute.bcd._adopt:
         path: "{{ bcd_adopt_file | default('bcd-adopted.yml', true) }}"
       register: bcd_saved_inventory
 

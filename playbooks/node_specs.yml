@@ -12,8 +12,8 @@
   become: false
   tasks:
     - name: Return a first status for each host
-      bettercompute.bcd._return_statuses:
-        first: true
+      bettercompute.bcd._save_status:
+        of: launch
       register: bcd_launch
 
 - name: Converge the hosts of the launch
@@ -40,7 +40,8 @@
               when: bcd_converge_status.unreachable is not defined
       always:
         - name: Return the host's status
-          bettercompute.bcd._return_statuses:
+          bettercompute.bcd._save_status:
+            of: node
 
         - name: Fail an unreachable host
           ansible.builtin.fail:

@@ -21,35 +21,16 @@
       check_mode: true
       register: bcd_planned
 
-    # A program that reads the run's events expects one for an error, and one for the holds. Neither task connects.
-    - name: Report a host that could not be planned
-      tags: *bcd_plan_tags
-      bettercompute.bcd._show:
-        result: "{{ bcd_planned.registered[bcd_planned.failed_part] }}"
-      when: bcd_planned.failed_part is not none
-      ignore_errors: true # noqa: ignore-errors The last task fails the host.
-      ignore_unreachable: true
-
-    - name: Plan the host's device holds
-      bettercompute.bcd._show:
-        result: "{{ bcd_planned.registered.bcd_devices_plan }}"
-      when: "'bcd_devices_plan' in bcd_planned.registered"
-      check_mode: true
-      ignore_errors: true # noqa: ignore-errors The last task fails the host.
-      ignore_unreachable: true
-
     - name: Write the fleet report
       tags: *bcd_plan_tags
       vars:
         bcd_report_source: plan
-        bcd_report_results: bcd_plan
-        bcd_report_devices: bcd_devices_plan
-        bcd_report_facts: bcd_discovery
       ansible.builtin.import_tasks:
         # Two files, because Ansible forks even for a task that it skips.
         file: "tasks/{{ 'register_and_report' if ansible_version.full is version('2.21.0', '<') else 'report' }}.yml"
 
     - name: Fail hosts whose plan failed or was refused
       tags: *bcd_plan_tags
-      bettercompute.bcd._verdict:
+      bettercompute.bcd._report:
+        step: judge
         source: plan

@@ -20,12 +20,12 @@
     - name: Report the status
       block:
         - name: Show the status, or fail a host that could not be queried
-          bettercompute.bcd._verdict:
+          bettercompute.bcd._report:
+            step: judge
             source: status
       always:
         - name: Report the fleet
           vars:
             bcd_report_source: status
-            bcd_report_results: bcd_status
           ansible.builtin.import_tasks:
             file: tasks/report.yml

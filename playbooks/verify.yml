@@ -29,13 +29,5 @@
         msg: "{{ ansible_play_hosts_all | zip(bcd_states) | map('join', ': ') }}"
 
     - name: Fail the hosts that did not pass
-      when: bcd_verify.msg is defined
-      block:
-        - name: Mark the result as failed, for later plays
-          ansible.builtin.set_fact:
-            bcd_verify: "{{ bcd_verify | combine({'failed': true}) }}"
-
-        - name: Fail the hosts that did not pass
-          bettercompute.bcd._show:
-            error: "{{ bcd_verify.msg }}"
-            result: "{{ bcd_verify }}"
+      bettercompute.bcd._show:
+        error: "{{ bcd_verify.msg | default('') }}"

@@ -2,9 +2,7 @@
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
 
-# Writes the report for all hosts in the play. bcd_report_results names the registered variable that holds each host's
-# result; for a plan, bcd_report_devices and bcd_report_facts name two more. If bcd_report_dir is empty, no file is
-# written.
+# Writes the report for all hosts in the play. If bcd_report_dir is empty, no file is written.
 ---
 - name: Check the report variables
   run_once: true # noqa: run-once[task] The next task, which uses these variables, runs once.
@@ -14,11 +12,9 @@
 
 - name: Write the report
   run_once: true # noqa: run-once[task] One report for all hosts, under any strategy.
-  bettercompute.bcd.save_report:
+  bettercompute.bcd._report:
+    step: write
     source: "{{ bcd_report_source }}"
-    results: "{{ bcd_report_results }}"
-    devices: "{{ bcd_report_devices | default(omit) }}"
-    facts: "{{ bcd_report_facts | default(omit) }}"
     path: "{{ bcd_report_dir | default('bcd-report') }}"
     keep: "{{ bcd_report_keep | default(30) }}"
   register: bcd_saved_report # bcd_report is taken: AWX passes that statistic to the next job as a variable

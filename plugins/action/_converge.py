@@ -22,13 +22,14 @@ from ..plugin_utils.terminal.plans import without_state_files
 from ..plugin_utils.transport.action import add_warnings, skipped
 from ..plugin_utils.transport.batch import Batch
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.transport.role_section import NO_UNITS, RoleSectionAction
 from ..plugin_utils.variables import InvalidVariable, Variables
-from . import _devices, _section
+from . import _devices
 
 BEFORE_DEVICES = "bcd_converge_before_devices"  # set by the shipped playbooks
 
 
-class ActionModule(_section.ActionModule):
+class ActionModule(RoleSectionAction):
     """Discover the labels that the section needs, converge the host, and join its cluster if that is due."""
 
     IS_ROLE = True
@@ -57,7 +58,7 @@ class ActionModule(_section.ActionModule):
 
     def _discover_and_converge(self, host: Variables, task_vars: dict[str, Any]) -> Any:
         if leaves_units_alone(host):
-            return skipped(_section.NO_UNITS)
+            return skipped(NO_UNITS)
         if "bcd_pool" not in task_vars or "bcd_profile_config" not in task_vars:
             return self._converge(host)
 
@@ -82,7 +83,7 @@ class ActionModule(_section.ActionModule):
         tags = selection(host.values, self._task.tags)
         options = self._read_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):
-            return skipped(_section.NO_UNITS)
+            return skipped(NO_UNITS)
         if _takes_holds_along(host):
             self.batch = Batch([_devices.first_request(self._task, host)])
             result = self._run_section("host_section", options, host)

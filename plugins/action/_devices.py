@@ -12,6 +12,7 @@ from ..module_utils.errors import Refused
 from ..module_utils.formats.option_names import rename_options
 from ..module_utils.holds.planned import planned_changes
 from ..modules import host_info
+from ..modules.cdi_holds import PRIVATE_OPTIONS
 from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import option_names, read_node_spec
 from ..plugin_utils.roles import devices, releases
@@ -26,6 +27,7 @@ VARIABLES = {
     name: f"bcd_devices_{name}"
     for name in cdi_holds.ActionModule.OPTIONS.keys() - set(devices.MODULE_ONLY) | {"fail_on"}
 }
+ROLE_OPTIONS = {**cdi_holds.ActionModule.OPTIONS, **PRIVATE_OPTIONS}
 JOURNAL_FAILED = "Cannot read or update the event journal. To find the cause, run the doctor playbook."
 NOT_MANAGED = "No variable or spec defines holds for this host."
 NOT_IN_IMAGE = "Holds need the running host, so target: image leaves them alone."
@@ -38,6 +40,7 @@ class ActionModule(cdi_holds.ActionModule):
     With `release`, it only releases holds, ahead of the role's own task.
     """
 
+    OPTIONS = ROLE_OPTIONS
     IS_ROLE = True
 
     _supports_async = False
@@ -191,4 +194,4 @@ def _describing(options: dict[str, Any], with_units: bool = True) -> dict[str, A
 
 def _holds_call(task: Any, options: dict[str, Any], host: Variables) -> Call:
     defaults = module_defaults(task.module_defaults, "bettercompute.bcd.cdi_holds", host)
-    return Call("cdi_holds", {**defaults, **options}, ActionModule.OPTIONS, ActionModule.RULES)
+    return Call("cdi_holds", {**defaults, **options}, ActionModule.OPTIONS, ActionModule.RULES, is_private=True)

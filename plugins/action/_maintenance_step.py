@@ -76,8 +76,8 @@ from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.terminal.plain_lines import show
 from ..plugin_utils.transport.action import PROGRAM_PASS, skipped
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.transport.role_section import RoleSectionAction
 from ..plugin_utils.variables import UNSET, InvalidVariable, Variables, is_empty
-from . import _section
 
 Result = dict[str, Any]
 
@@ -91,7 +91,7 @@ def _disconnect(action: Any) -> None:
     action.close_connection()
 
 
-class ActionModule(_section.ActionModule):
+class ActionModule(RoleSectionAction):
     """Run the method _step_<step>. The steps share their results through the run's ledger, not through variables."""
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
@@ -137,7 +137,7 @@ class ActionModule(_section.ActionModule):
             self._task.check_mode = was_check
 
     def run_section(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:
-        """Return the result of the action _section."""
+        """Return the result of a pass or a plan of the section in the host's variables."""
         return self._run_with(options, task_vars)
 
     def reboot(self, options: dict[str, Any], task_vars: dict[str, Any]) -> Any:

@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any
 
 from ansible.errors import AnsibleConnectionFailure, AnsibleError
-from ansible.plugins.action import ActionBase
 
 from ..plugin_utils.ansible_internals.actions import load_action, remove_temporary_directory
 from ..plugin_utils.ansible_internals.values import warning_text
@@ -22,24 +21,23 @@ from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.action import skipped
 from ..plugin_utils.transport.batch import Batch
 from ..plugin_utils.transport.request import Call
+from ..plugin_utils.transport.role_section import RoleSectionAction
 from ..plugin_utils.variables import Variables
-from . import _devices, _section, host_info
+from . import _devices, host_info
 
 Result = dict[str, Any]
 UNITS = "bcd_plan"
 HOLDS = "bcd_devices_plan"
 # Ansible imports an action before it forks the workers, and so these with it.
-PARTS = {DISCOVERY: host_info, UNITS: _section, HOLDS: _devices}
-TASK_STATES = ("failed", "unreachable", "skipped", "rc", "exception")
+PARTS = {DISCOVERY: host_info, HOLDS: _devices}
 
 
-class ActionModule(ActionBase):
+class ActionModule(RoleSectionAction):
     """Return the results of the parts as `registered`, by their variables. The playbook's last task judges them."""
 
     def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Result:
         """Plan the host. ansible-core before 2.21 leaves it to a further task to set the variables."""
-        super().run(tmp, task_vars)
-        self.batch = Batch()
+        self.batch: Batch = Batch()
         self.parts: dict[str, Result] = {}
         try:
             self._plan(Variables(task_vars or {}, self._templar))
@@ -61,8 +59,7 @@ class ActionModule(ActionBase):
             along.append(_devices.first_request(self._task, host))
         self.batch = Batch(along)
 
-        units = {"plan": True, "fail_on": "never"}
-        self._add(UNITS, partial(self._run, UNITS, {**units, "first": not labels}, host))
+        self._add(UNITS, partial(self._plan_units, host, is_first=not labels))
         if self.batch.waiting:  # the units needed no request, so the facts are next
             self.batch = Batch(along[1:])
         if not labels:
@@ -72,8 +69,18 @@ class ActionModule(ActionBase):
         self._plan_holds(host)
         if (released := self.parts[HOLDS].get("released")) and may_wait_for_release(self.parts[UNITS], host):
             self.batch = Batch()
-            self._add(UNITS, partial(self._run, UNITS, {**units, "planned_releases": released}, host))
+            self._add(UNITS, partial(self._plan_units, host, is_first=False, planned_releases=released))
             self._plan_holds(host)
+
+    def _plan_units(self, host: Variables, is_first: bool, **options: Any) -> Any:
+        """Return what a task of its own would. `is_first` means the first part of a NodeStatus."""
+        self._is_first = is_first
+        self._options = {"plan": True, "fail_on": "never", **options}
+        return super().run(task_vars=dict(host.values))
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        run = partial(self._run_with, self._options, task_vars)
+        return with_reply(Variables(task_vars, self._templar), "host", run, is_plan=True, is_first=self._is_first)
 
     def _plan_holds(self, host: Variables) -> None:
         self._add(HOLDS, partial(self._run, HOLDS, {"plan": True}, host.extended({UNITS: as_data(self.parts[UNITS])})))
@@ -89,12 +96,8 @@ class ActionModule(ActionBase):
 
     def _add(self, part: str, run: Callable[[], Mapping[str, Any]]) -> None:
         """Keep the result as a task would register it. A host that is unreachable gets no second timeout."""
-        lost = next((result for result in self.parts.values() if result.get("unreachable")), None)
-        if lost:
+        if any(result.get("unreachable") for result in self.parts.values()):
             self.parts[part] = skipped("The host is unreachable.")
-            if part == DISCOVERY:  # programs look for the error there
-                self.parts[UNITS] = self.parts[DISCOVERY]
-                self.parts[DISCOVERY] = lost
             return
         try:
             result = dict(run())
@@ -110,16 +113,14 @@ class ActionModule(ActionBase):
 
 def _merged(parts: Mapping[str, Result]) -> Result:
     """Return all that Ansible shows or keeps of the parts. It would set no variable for a failed or lost host."""
-    # Programs that read a run's events find the plan of the units by its keys.
-    merged = {key: value for key, value in parts[UNITS].items() if key not in TASK_STATES}
-    merged.update(changed=False, ansible_facts={}, warnings=[], registered=parts)
-    merged.setdefault("diff", [])
+    merged: Result = {"changed": False, "ansible_facts": {}, "warnings": [], "diff": [], "registered": parts}
+    if "ansible_stats" in parts[UNITS]:
+        merged["ansible_stats"] = parts[UNITS]["ansible_stats"]
     for result in parts.values():
         merged["changed"] |= result["changed"]
         merged["ansible_facts"].update(result.get("ansible_facts", {}))
         merged["warnings"] += result.get("warnings", [])
-    errors = [name for name in (UNITS, DISCOVERY) if parts[name].get("failed") or parts[name].get("unreachable")]
-    merged["failed_part"] = errors[0] if errors else None
-    if parts[DISCOVERY]["failed"] and not parts[UNITS].get("failed"):  # which fails no host
+        merged["diff"] += result.get("diff", [])
+    if parts[DISCOVERY].get("failed") and not parts[UNITS].get("failed"):  # which fails no host
         merged["warnings"].append(f"The report lacks a host's facts. {parts[DISCOVERY].get('msg')}")
     return merged

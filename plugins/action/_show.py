@@ -15,24 +15,22 @@ from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.terminal.plain_lines import show
 
 MAX_BRIEF = 240  # characters of an error that the playbook has printed in full
-NOT_REPEATED = ("warnings", "deprecations", "exception", "failed_when_result")  # Ansible would act on them again
 
 
 class ActionModule(ActionBase):
-    """Return `msg` or `error` as debug and fail do, or repeat a `result`. This needs no connection."""
+    """Return `msg` or `error` as debug and fail do. This needs no connection."""
 
     _requires_connection = False
 
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         args = self._task.args
-        result = {key: value for key, value in args.get("result", {}).items() if key not in NOT_REPEATED}
         if args.get("error") and wants_brief_failure():
             return {"failed": True, "msg": shorten(args["error"], MAX_BRIEF, placeholder=" ... (see above)")}
         if args.get("error"):
-            return {**result, "failed": True, "msg": args["error"]}
+            return {"failed": True, "msg": args["error"]}
         if "msg" not in args:
-            return result
+            return {}
         return show(self._task, args["msg"], _lines_of(args["msg"]), str(args.get("host") or ""))
 
 

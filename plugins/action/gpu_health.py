@@ -5,8 +5,11 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from ..plugin_utils.spellings import Respelling, to_selector_texts
 from ..plugin_utils.transport.module_action import ModuleAction
+from ..plugin_utils.transport.request import Call
 
 
 class ActionModule(Respelling, ModuleAction):
@@ -15,3 +18,6 @@ class ActionModule(Respelling, ModuleAction):
     MODULE = "gpu_health"
     SPELLINGS = (("clear", to_selector_texts),)
     VARIABLES = ("clear", "expected_gpus", "fail_on")
+
+    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
+        return super()._run_task(call._replace(is_private=self._is_shipped_task()), task_vars)

@@ -322,4 +322,4 @@ def _action(result: Any) -> str:
 def _is_bcd_task(result: Any) -> bool:
     """Return whether the result belongs in the table. Two actions only repeat what earlier tasks returned."""
     action = _action(result)
-    return action.startswith(COLLECTION_PREFIX) and action.removeprefix(COLLECTION_PREFIX) not in ("_show", "_verdict")
+    return action.startswith(COLLECTION_PREFIX) and action.removeprefix(COLLECTION_PREFIX) not in ("_show", "_report")

@@ -83,25 +83,6 @@ options:
     type: bool
     default: false
     version_added: 1.3.0
-  node_spec:
-    description: The roles set this option. Do not set it in your own tasks.
-    type: str
-    choices: [given, expected, overrides]
-    version_added: 1.4.0
-  writer:
-    description: The roles set this option. Do not set it in your own tasks.
-    type: str
-    choices: [fleet, inventory]
-    version_added: 2.0.0
-  overridden_units:
-    description: The roles set this option. Do not set it in your own tasks.
-    type: dict
-    version_added: 2.0.0
-  planned_releases:
-    description: The roles set this option. Do not set it in your own tasks.
-    type: list
-    elements: str
-    version_added: 2.0.0
   take_over:
     description:
       - Whether input without a spec replaces the units that NodeSpecs have brought, and removes those that it
@@ -197,14 +178,6 @@ options:
       - By default all units are applied.
     type: list
     elements: str
-  if_converged:
-    description:
-      - Run the pass only if this unit was already applied with the same settings and needs no change. Otherwise the
-        section is refused with RV(declined=true), and nothing is changed or stored.
-      - The collection uses this to skip the check for busy GPUs on a host that already has its pool's MIG layout.
-      - Ignored with O(signed_spec), and if the unit is neither in the section nor due for removal.
-    type: str
-    choices: [mig-layout]
   fail_on:
     description:
       - Which outcomes fail the task. The task fails once, after all units were processed, and still returns the full

@@ -9,6 +9,7 @@ PROXY_CONFIG = "/etc/bcd/proxy.env"  # separate from config.toml, which the bcd 
 TASK_SETS_PROXY = "BCD_TASK_SETS_PROXY"  # in a module's environment if its proxy variables are not just the login's
 TASK_HOST = "BCD_TASK_HOST"  # in a module's environment: the inventory name with which its warnings begin
 TASK_IS_ASYNC = "BCD_TASK_IS_ASYNC"  # likewise, if no action will see the module's result
+TASK_IS_PRIVATE = "BCD_TASK_IS_PRIVATE"  # likewise, if the collection itself calls it, and may set private options
 CONFIG = "/etc/bcd/config.toml"  # root's policy: trusted signers, allowed clusters, whether bcd may manage units
 STATE_DIRECTORY = "/var/lib/bcd-hostconfig"
 

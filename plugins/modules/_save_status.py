@@ -8,16 +8,26 @@ from __future__ import annotations
 DOCUMENTATION = r"""
 ---
 module: _save_status
-short_description: Save the result of the failed role bcd_converge (private)
+short_description: Save a status as facts or statistics (private)
 version_added: 1.1.0
 description:
-  - Sets the fact and the statistics that Ansible drops from a failed task.
+  - AWX keeps the statistic C(bcd_node_statuses) as an artifact of the job.
   - Only the collection's own roles and playbooks may use this action. It can change in any release.
+options:
+  of:
+    description:
+      - V(role) sets the fact and the statistics that Ansible drops from the failed role C(bcd_converge).
+      - V(launch) checks a launch, and adds a NodeStatus without a result for each of its hosts to that statistic.
+      - V(node) adds the host's NodeStatus to it.
+    type: str
+    choices: [role, launch, node]
+    required: true
 author:
   - bettercompute (@bettercompute)
 """
 
 EXAMPLES = r"""
-- name: Save the result of the failed role bcd_converge
+- name: Save a status as facts or statistics
   bettercompute.bcd._save_status:
+    of: node
 """

@@ -25,9 +25,6 @@ options:
       - Unless it is empty, the host fails with this error, which an earlier task has printed.
       - The default callback repeats it only with C(-v).
     type: str
-  result:
-    description: An earlier result to return as the task's own, for programs that read the run's events.
-    type: dict
 author:
   - bettercompute (@bettercompute)
 """

@@ -40,11 +40,6 @@ options:
     type: bool
     default: false
     version_added: 2.0.0
-  writer:
-    description: The roles set this option. Do not set it in your own tasks.
-    type: str
-    choices: [inventory, task]
-    version_added: 2.0.0
   generation:
     description:
       - A version number for the assignments, which you increase with each change. It is included in events, and
@@ -67,18 +62,6 @@ options:
     type: bool
     default: false
     version_added: 1.3.0
-  node_spec:
-    description:
-      - How the input relates to a control plane's NodeSpecs. The roles set this.
-      - V(given) means that it comes from a NodeSpec, as O(complete) and O(signed_spec) imply. It releases every
-        hold that it lacks, and fails an edited assignment with V(hold-differs). No other input changes its holds.
-      - V(acknowledgement) is for a complete spec that acknowledges events and omits both sections. It releases the
-        holds only on a host without units, and only with a new generation.
-      - V(expected) means that the run has no spec, although the site sends complete ones. It protects a host whose last
-        spec came through release 1.3.0.
-    type: str
-    choices: [given, acknowledgement, expected]
-    version_added: 1.4.0
   take_over:
     description:
       - Whether input without a spec replaces the holds that NodeSpecs have brought, and removes those that it
@@ -86,51 +69,6 @@ options:
     type: bool
     default: false
     version_added: 1.4.0
-  rejected:
-    description:
-      - The allocations whose assignments the caller found invalid, and left out of O(assignments).
-      - Each fails with V(invalid-assignment), and its hold, if it has one, stays. Ignored beside O(signed_spec).
-    type: list
-    elements: dict
-    version_added: 1.3.0
-    suboptions:
-      allocation_id:
-        description: The ID of the allocation.
-        type: str
-        required: true
-      problem:
-        description: Why its assignment is invalid.
-        type: str
-        required: true
-  planned_changes:
-    description:
-      - The units that would change the host before this task. Only check mode uses it, and the roles set it.
-      - A new hold that depends on one of them neither binds nor fails. It gets a step with C(known_after).
-    type: list
-    elements: dict
-    version_added: 1.4.0
-    suboptions:
-      unit:
-        description: The name of the unit, such as V(mig-layout).
-        type: str
-        required: true
-      gpu:
-        description: For V(mig-layout), the UUID of a GPU whose layout would change. Defaults to every GPU.
-        type: str
-      waits:
-        description: Whether the change has to wait. A hold that needs it then waits too.
-        type: bool
-        version_added: 1.5.0
-  describe_node:
-    description: Whether to return RV(node). This plans the host's last accepted configuration.
-    type: bool
-    default: false
-    version_added: 1.3.0
-  describe_units:
-    description: Whether RV(node) has the units' conditions. V(false) spares their plan, if you have just applied them.
-    type: bool
-    default: true
-    version_added: 1.3.0
   passthrough:
     description: GPUs that are reserved for virtual machines through VFIO. They cannot be held.
     type: list
@@ -370,20 +308,6 @@ events:
     - id: bound-alloc_01jz8k2v-42-1760000000
       type: AllocationBound
       body: '{"allocation_id":"alloc_01jz8k2v","type":"AllocationBound"}'
-node:
-  description: The state of the whole node after the run, whatever the input was.
-  returned: when O(describe_node=true) and the host could be read
-  type: dict
-  version_added: 1.3.0
-  contains:
-    holds:
-      description: Every hold and pending release, as M(bettercompute.bcd.host_info) reports it, with C(cdi_devices).
-      type: list
-      elements: dict
-    conditions:
-      description: The conditions of the units, the holds, the GPUs' health and the next boot.
-      type: list
-      elements: dict
 section:
   description: The overall status of the assignments.
   returned: when O(assignments) is given
@@ -397,10 +321,7 @@ section:
       description: The failures, each prefixed with its allocation ID, and anything that has not converged yet.
       type: str
     reason:
-      description:
-        - V(StaleGeneration) if the input was refused for its age.
-        - V(OnlyAcknowledged) if O(node_spec=acknowledgement) left its generation unapplied.
-        - Otherwise absent.
+      description: V(StaleGeneration) if the input was refused for its age, otherwise absent.
       type: str
       version_added: 1.3.0
     observed_generation:
@@ -509,9 +430,11 @@ require_supported_python()
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import (
     HOLDS_OPTIONS,
     HOLDS_RULES,
+    PRIVATE_HOLDS_OPTIONS,
 )
 
 OPTIONS = HOLDS_OPTIONS
+PRIVATE_OPTIONS = PRIVATE_HOLDS_OPTIONS
 RULES = HOLDS_RULES
 
 
@@ -519,7 +442,7 @@ def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
     from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import holds_result
 
-    module = create_module(OPTIONS, **RULES)
+    module = create_module(OPTIONS, PRIVATE_OPTIONS, **RULES)
     exit_with(module, holds_result(module.params, module.check_mode))
 
 

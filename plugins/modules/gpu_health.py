@@ -36,15 +36,6 @@ options:
         finding C(gpu-count).
       - The host remembers it for all later checks. V(0) ends that. Only root can lower it.
     type: int
-  may_cordon:
-    description:
-      - V(false) keeps a sick host in service, because its pool has too many cordons. A cordon that exists stays. The
-        C(health) playbook sets this from the inventory's pools.
-      - The host remembers V(false) until it is healthy or a task passes V(true). It checks C(max_cordons) against the
-        nodes that its schedulers show in any case.
-      - Without root, V(false) only reports the findings, as check mode does, and V(true) has no effect.
-    type: bool
-    version_added: 1.1.0
   fail_on:
     description:
       - The mildest verdict that fails the task.
@@ -208,10 +199,12 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_
 OPTIONS = {
     "clear": {"type": "list", "elements": "str", "default": []},
     "expected_gpus": {"type": "int"},
-    "may_cordon": {"type": "bool"},
     "fail_on": {"type": "str", "choices": ["reset", "reboot", "replace", "never"], "default": "never"},
     **GROUP_OPTIONS,
 }
+# False keeps a sick host in service, because its pool has too many cordons. The host remembers that until it is healthy
+# or gets True. Without root, False only reports the findings, and True has no effect.
+PRIVATE_OPTIONS = {"may_cordon": {"type": "bool"}}
 
 
 def main() -> None:
@@ -221,9 +214,10 @@ def main() -> None:
         health_result,
     )
 
-    module = create_module(OPTIONS)
+    module = create_module(OPTIONS, PRIVATE_OPTIONS)
     params = module.params
-    result = health_result(module.check_mode, params["clear"], params["expected_gpus"], may_cordon=params["may_cordon"])
+    may_cordon = params.get("may_cordon")
+    result = health_result(module.check_mode, params["clear"], params["expected_gpus"], may_cordon=may_cordon)
     exit_with(module, result, failure_message(result, params["fail_on"]))
 
 

@@ -187,7 +187,6 @@ extends_documentation_fragment:
   - bettercompute.bcd.everywhere
   - bettercompute.bcd.attributes
 seealso:
-  - module: bettercompute.bcd.host_intent
   - module: bettercompute.bcd.sign_spec
 author:
   - bettercompute (@bettercompute)

@@ -125,10 +125,6 @@ secrets_needed:
   returned: always
   type: list
   elements: str
-declined:
-  description: V(true) if the pass was skipped, as the unit in O(if_converged) has not converged or O(units) is null.
-  returned: when the pass was skipped
-  type: bool
 health:
   description:
     - The health of the GPUs, with the keys of M(bettercompute.bcd.gpu_health). C(healthy) is null if the check could
@@ -238,11 +234,13 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.python_ver
 require_supported_python()
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.module_options import (
+    PRIVATE_SECTION_OPTIONS,
     SECTION_OPTIONS,
     SECTION_RULES,
 )
 
 OPTIONS = SECTION_OPTIONS
+PRIVATE_OPTIONS = PRIVATE_SECTION_OPTIONS
 RULES = SECTION_RULES
 
 
@@ -250,7 +248,7 @@ def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
     from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.section import section_result
 
-    module = create_module(OPTIONS, **RULES)
+    module = create_module(OPTIONS, PRIVATE_OPTIONS, **RULES)
     exit_with(module, section_result(module.params, module.check_mode))
 
 

@@ -163,7 +163,7 @@ notes:
     applies to chains with name constraints, a critical extended key usage, critical policies, or RSA-PSS parameters
     other than one hash with a salt of the same size.
 seealso:
-  - module: bettercompute.bcd.host_intent
+  - module: bettercompute.bcd.host_config
 author:
   - bettercompute (@bettercompute)
 """

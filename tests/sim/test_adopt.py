@@ -85,9 +85,9 @@ def test_the_ordinary_modules_gather_too(tmp_path: Path) -> None:
     hosts = build(tmp_path, {"gpu": None}, {"gpu": PROFILES["h100"]}, {"gpu": {"bcd_program_pass": False}})
     tune_by_hand(hosts.host("gpu"), 10)
     tasks = [
-        {"name": "all", "bettercompute.bcd.host_gather": {}, "register": "whole"},
+        {"name": "all", "bettercompute.bcd._adopt": {}, "register": "bcd_gathered"},
         {"name": "one", "bettercompute.bcd.sysctl": {"state": "gathered"}},
-        {"name": "save", "bettercompute.bcd.save_inventory": {"results": "whole", "path": "a.yml"}, "check_mode": True},
+        {"name": "save", "bettercompute.bcd._adopt": {"path": "a.yml"}, "check_mode": True},
     ]
     (tmp_path / "play.yml").write_text(json.dumps([{"hosts": "all", "gather_facts": False, "tasks": tasks}]))
     played = controller.playbook(str(tmp_path), hosts.inventory, str(tmp_path / "play.yml"), as_json=True)

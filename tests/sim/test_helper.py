@@ -71,7 +71,9 @@ class Twins:
 
 def run(host: SimulatedHost, account: str, module: str, check: bool, options: dict[str, Any]) -> dict[str, Any]:
     given = {"ANSIBLE_MODULE_ARGS": {**options, "_ansible_check_mode": check, "_ansible_diff": True}}
-    done = host.run(host.python, "-c", MODULE, module, account=account, stdin=json.dumps(given))
+    done = host.run(
+        "env", "BCD_TASK_IS_PRIVATE=1", host.python, "-c", MODULE, module, account=account, stdin=json.dumps(given)
+    )
     try:
         found: dict[str, Any] = json.loads(done.stdout)
     except ValueError:
@@ -110,7 +112,7 @@ HOST_CALLS: list[tuple[str, dict[str, Any]]] = [
     ("host_section", {"units": SECTION, "only": ["sysctl"], "node_id": "node_01", "site": "fra"}),
     ("host_section", {"units": {"kernel-modules": "absent"}}),
     ("host_section", {"units": SECTION, "keep_units": False}),
-    ("host_intent", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
+    ("host_plan", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
     ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("cdi_holds", {"acknowledge": ["no-such-event"]}),
     ("cdi_holds", {"assignments": []}),  # refused
@@ -149,17 +151,16 @@ WORKER_CALLS: list[tuple[str, dict[str, Any]]] = [
 CALLS = {"debian": HOST_CALLS, "h100": GPU_CALLS, "worker": WORKER_CALLS}
 READS = {"host_info", "host_status", "host_doctor"}  # which know no check mode
 OF_ROOT = {  # not for an account without root
-    *("gpu_reset", "gpu_verify", "host_config", "host_gather", "host_reapply"),
+    *("gpu_reset", "gpu_verify", "host_config"),
     *("kube_node", "rollout_state", "slurm_gres", "slurm_node"),
 }
-OF_THE_CONTROLLER = {"save_inventory", "save_report", "sign_spec"}
+OF_THE_CONTROLLER = {"sign_spec"}
 
 
 # CI runs one call for each of the helper's ops.
 SAMPLE: list[tuple[str, dict[str, Any]]] = [
     ("sysctl", {"values": {"vm.swappiness": 10}}),
     ("host_section", {"units": {**SECTION, "cpu": {"isolate": "x"}}, "fail_on": "terminal"}),
-    ("host_intent", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
     ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("host_status", {}),
     ("host_doctor", {"fail_on": "never"}),

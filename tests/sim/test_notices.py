@@ -181,7 +181,7 @@ def test_the_other_modules_and_task_keywords(tmp_path):
         ],
         "slurm": [task("slurm_node", {"state": state, "timeout": 0}) for state in ("drained", "resumed")],
         "background": [task("cpu", SETTINGS["cpu"], **{"async": 120, "poll": 1})],
-        "hidden": [task("cpu", SETTINGS["cpu"], no_log=True), task("host_status", {}), task("host_gather", {})],
+        "hidden": [task("cpu", SETTINGS["cpu"], no_log=True), task("host_status", {}), task("_adopt", {})],
         "whole": [role("bcd_converge")],
     }
     units = {**SYSCTL, "nvidia-driver": {"branch": "580"}}

@@ -6,12 +6,13 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
 from tests.compat.versions import RELEASES, extract_release
 from tests.sim import controller
-from tests.sim.few_hosts import SYSCTL, build
+from tests.sim.few_hosts import SYSCTL, build, put_down
 from tests.sim.marks import in_namespace
 from tests.sim.tree import PROFILES
 
@@ -99,3 +100,17 @@ def test_plan_registers_what_the_last_release_did(tmp_path):
         assert now[name]["changed"] == result["changed"]
         assert now[name]["failed"] == result["failed"]
     assert now["bcd_plan"]["units"][0]["steps"] == released["bcd_plan"]["units"][0]["steps"]
+
+
+def test_plan_shows_the_diff_of_the_holds_and_why_a_host_has_no_plan(tmp_path):
+    """The ordinary modules must accept the options that only the roles set."""
+    variables = {"gpu": {"bcd_devices_assignments": [HOLD], "bcd_program_pass": False}}
+    hosts = build(tmp_path, {"gpu": SYSCTL, "gone": SYSCTL}, {"gpu": PROFILES["h100"]}, variables)
+    hosts.host("gpu").describe_gpus()
+    put_down(hosts.host("gone"))
+    output = hosts.play("plan", "--diff").out
+    assert "+++ after: /etc/sysctl.d/90-bcd.conf" in output
+    assert "+++ after: /etc/cdi/bcd-a4.json" in output
+    assert "gone-01: unreachable" in output
+    assert "the simulated host is down" in " ".join(output.partition("fatal: [gone-01]")[2].split())
+    assert dict(re.findall(r"(?m)^(\w+)-01 +: ok=.* failed=(\d)", output)) == {"gpu": "0", "gone": "1"}

@@ -200,7 +200,6 @@ def test_modules_take_a_signed_spec_from_the_defaults_of_the_action_group(site: 
         "tasks": [
             {"bettercompute.bcd.sysctl": {}},
             {"bettercompute.bcd.host_section": {}},
-            {"bettercompute.bcd.host_intent": {}},
             {"bettercompute.bcd.host_info": {}},
             {
                 "bettercompute.bcd.sign_spec": {**signing, "private_key": str(tmp_path / "key.pem")},
@@ -212,13 +211,9 @@ def test_modules_take_a_signed_spec_from_the_defaults_of_the_action_group(site: 
     book = tmp_path / "defaults.yml"
     book.write_text(json.dumps([play]), encoding="utf-8")
     ran = site.play(str(book))
-    assert ran.recap == {"ok": 5, "changed": 2}, ran.errors
+    assert ran.recap == {"ok": 4, "changed": 2}, ran.errors
     assert [unit["unit"] for unit in ran.results("host_section")[0]["units"] if unit["changed"]] == ["kernel-modules"]
     assert site.host.read("/proc/sys/vm/swappiness") == "10\n"
-    (intent,) = ran.results("host_intent")
-    assert intent["node_id"] == "node-1"
-    assert intent["generation"] == 1
-    assert intent["units"] == SECTION
     assert ran.results("sign_spec")[0]["root_sha256"] == PLANE.root.digest
 
 

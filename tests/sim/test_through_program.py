@@ -137,7 +137,6 @@ ASKS_OF_ONE_CORE: list[dict[str, Any]] = [
     },
     {SECTION: options(), "become": False},  # another account than root's: no helper is here
     {HOLDS: {"assignments": [], "exclusive": True}, "become": False, "check_mode": True},
-    {SECTION: options(units={"mig-layout": {"layout": "off"}}, if_converged="mig-layout")},
 ]
 # Which the module is left to; the others of these need no host to decide.
 LEAVES: list[dict[str, Any]] = [{PLAN: options(max_disruption="reboot", fly=True)}]

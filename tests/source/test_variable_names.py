@@ -13,9 +13,10 @@ from collections import Counter
 
 import yaml
 
-from ansible_collections.bettercompute.bcd.plugins.action import _devices, _section
+from ansible_collections.bettercompute.bcd.plugins.action import _devices
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.maintenance_settings import SETTINGS, SHARED
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport import role_section
 from tests.manual import PAGES
 from tests.source.variable_names import NAME, documented_names, search, warnings_about
 from tests.tools.copy_tree import known_files
@@ -75,7 +76,7 @@ def test_every_variable_that_a_plugin_reads_is_known():
     files = [name for name in known_files(TOP) if name.startswith(CONTROLLER) and not name.endswith("roles/names.py")]
     names = search(TOP, f'"({NAME})"', files)
     assert names
-    assert warnings_about({*names, *_section.VARIABLES.values(), *_devices.VARIABLES.values()}) == []
+    assert warnings_about({*names, *role_section.VARIABLES.values(), *_devices.VARIABLES.values()}) == []
 
 
 def test_the_names_that_playbooks_and_roles_register_are_known():

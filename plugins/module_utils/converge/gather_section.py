@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Gather every unit of a host, for the module host_gather."""
+"""Gather every unit of a host, for the module _gather."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from .result import error_result
 
 
 def gathered_section_result() -> dict[str, Any]:
-    """Return the result of host_gather. Never raises BcdError."""
+    """Return the result of _gather. Never raises BcdError."""
     try:
         units, notes = gather_section(CachedHost(machine.open_machine()))
     except BcdError as error:

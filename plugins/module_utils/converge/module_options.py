@@ -15,11 +15,13 @@ from .option_records import argument_spec
 from .options import ASSIGNMENT, HoldsOptions, SectionOptions
 
 SECTION_OPTIONS = argument_spec(SectionOptions)  # host_section and host_plan
+PRIVATE_SECTION_OPTIONS = argument_spec(SectionOptions, private=True)
 SECTION_RULES: dict[str, Any] = {
     "mutually_exclusive": [["units", "wire_units"]],
     "required_one_of": [["units", "wire_units", "signed_spec"]],
 }
 HOLDS_OPTIONS = argument_spec(HoldsOptions)  # cdi_holds
+PRIVATE_HOLDS_OPTIONS = argument_spec(HoldsOptions, private=True)
 HOLDS_RULES: dict[str, Any] = {
     "required_one_of": [["assignments", "acknowledge", "signed_spec", "passthrough", "instances"]]
 }

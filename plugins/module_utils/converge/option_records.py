@@ -19,6 +19,7 @@ class Option(NamedTuple):
     kept: bool = False  # root remembers it with the accepted input, for the agent
     sparse: bool = False  # root remembers it only if it is set, so that other hosts' records stay as they are
     local: bool = False  # it is never sent to the helper
+    private: bool = False  # only the collection's own actions set it
     spec: Mapping[str, Any] = {}  # further keys of its argument spec
 
 
@@ -31,6 +32,7 @@ class Declared(NamedTuple):
     kept: bool
     local: bool
     sparse: bool
+    private: bool
 
 
 Record = TypeVar("Record", bound=NamedTuple)
@@ -55,16 +57,16 @@ def _declare(hint: Any, default: Any) -> Declared:
         spec["choices"] = list(get_args(hint))
     if default is not None:
         spec["default"] = default
-    return Declared(kind, default, {**spec, **option.spec}, option.kept, option.local, option.sparse)
+    return Declared(kind, default, {**spec, **option.spec}, option.kept, option.local, option.sparse, option.private)
 
 
 def _json_type(hint: Any) -> type:
     return JSON_TYPES.get(get_origin(hint)) or hint
 
 
-def argument_spec(record: type[Record]) -> dict[str, Any]:
-    """Return the argument spec of the module that takes these options."""
-    return {name: option.spec for name, option in declared(record).items()}
+def argument_spec(record: type[Record], *, private: bool = False) -> dict[str, Any]:
+    """Return the argument spec of the documented options, or of the private ones."""
+    return {name: option.spec for name, option in declared(record).items() if option.private == private}
 
 
 def from_params(record: Callable[..., Record], params: Mapping[str, Any]) -> Record:

@@ -23,6 +23,7 @@ Entries = Optional[Sequence[Mapping[str, Any]]]
 ANY_DISRUPTION: Limit = "gpu"
 WITHOUT_SPEC = ("expected", "overrides")  # the values of node_spec for a run that lacks the site's complete specs
 KEPT = Option(kept=True)
+PRIVATE = Option(private=True)
 
 WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
 ASSIGNMENT: dict[str, dict[str, Any]] = {
@@ -75,7 +76,7 @@ class Origin(Enum):
 
 
 class SectionOptions(NamedTuple):
-    """The options of host_section and host_plan, which document them."""
+    """The options of host_section and host_plan, which document the public ones."""
 
     units: Optional[Mapping[str, Any]] = None
     wire_units: Annotated[Entries, Option(spec={"options": WIRE_UNIT})] = None
@@ -93,16 +94,18 @@ class SectionOptions(NamedTuple):
     node_id: Annotated[Optional[str], KEPT] = None
     site: Annotated[Optional[str], KEPT] = None
     only: Optional[Sequence[str]] = None
-    if_converged: Optional[Literal["mig-layout"]] = None
+    # The pass is `declined`, and stores nothing, unless this unit was applied with the same settings and has no drift.
+    if_converged: Annotated[Optional[Literal["mig-layout"]], PRIVATE] = None
     fail_on: Optional[FailOn] = None
     fail_on_secrets: Annotated[bool, Option(spec={"no_log": False})] = False
     label: Optional[str] = None
     complete: bool = False
-    node_spec: Optional[Literal["given", "expected", "overrides"]] = None
+    # The units come from a NodeSpec; or the site sends complete specs but this run has none, or only overrides.
+    node_spec: Annotated[Optional[Literal["given", "expected", "overrides"]], PRIVATE] = None
     take_over: bool = False
-    writer: Optional[Literal["fleet", "inventory"]] = None
-    overridden_units: Optional[Mapping[str, Any]] = None
-    planned_releases: Optional[Sequence[str]] = None
+    writer: Annotated[Optional[Literal["fleet", "inventory"]], PRIVATE] = None
+    overridden_units: Annotated[Optional[Mapping[str, Any]], PRIVATE] = None
+    planned_releases: Annotated[Optional[Sequence[str]], PRIVATE] = None
     origin: Origin = Origin.OPERATOR
 
     @property
@@ -127,7 +130,7 @@ class SectionOptions(NamedTuple):
 
 
 class HoldsOptions(NamedTuple):
-    """The options of cdi_holds, which documents them."""
+    """The options of cdi_holds, which documents the public ones."""
 
     assignments: Annotated[Entries, Option(kept=True, spec={"options": HOLD})] = None
     generation: Annotated[Optional[int], KEPT] = None
@@ -144,15 +147,19 @@ class HoldsOptions(NamedTuple):
     ignore_rollout: bool = False
     fail_on: Optional[FailOn] = None
     complete: Annotated[bool, Option(kept=True, sparse=True)] = False
-    rejected: Annotated[Entries, Option(kept=True, sparse=True, spec={"options": REJECTED})] = None
-    node_spec: Optional[Literal["given", "expected", "acknowledgement"]] = None
+    # The invalid assignments of a NodeSpec. Each fails, and its hold stays.
+    rejected: Annotated[Entries, Option(kept=True, sparse=True, private=True, spec={"options": REJECTED})] = None
+    # As for a section. An acknowledgement is a complete spec that acknowledges events and omits both sections. It
+    # releases the holds only on a host without units, and only with a new generation.
+    node_spec: Annotated[Optional[Literal["given", "expected", "acknowledgement"]], PRIVATE] = None
     take_over: bool = False
-    planned_changes: Annotated[Entries, Option(spec={"options": PLANNED_CHANGE})] = None
-    describe_node: Annotated[bool, Option(local=True)] = False
-    describe_units: Annotated[bool, Option(local=True)] = True
+    # In check mode, the units that would change first. A new hold that depends on one neither binds nor fails.
+    planned_changes: Annotated[Entries, Option(private=True, spec={"options": PLANNED_CHANGE})] = None
+    describe_node: Annotated[bool, Option(local=True, private=True)] = False  # return the `node`'s holds and conditions
+    describe_units: Annotated[bool, Option(local=True, private=True)] = True  # with the units', which takes a plan
     state: Literal["present", "absent"] = "present"
     exclusive: bool = False
-    writer: Optional[Literal["inventory", "task"]] = None  # the role always sets it
+    writer: Annotated[Optional[Literal["inventory", "task"]], PRIVATE] = None  # the role always sets it
     origin: Origin = Origin.OPERATOR
 
     @property

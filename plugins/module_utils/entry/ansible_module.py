@@ -14,7 +14,7 @@ from ..converge.notices import describe_result
 from ..converge.result import as_valid_utf8
 from ..engine.plan import Unit
 from ..formats.redaction import redact
-from ..installation import TASK_HOST, TASK_IS_ASYNC
+from ..installation import TASK_HOST, TASK_IS_ASYNC, TASK_IS_PRIVATE
 from ..operations.passes.unit_module import module_result
 
 
@@ -38,8 +38,13 @@ class RedactingModule(AnsibleModule):  # type: ignore[misc]
         return redact({**result, "invocation": {"module_args": self.params}}, self.no_log_values)
 
 
-def create_module(argument_spec: dict[str, Any], **rules: Any) -> AnsibleModule:
-    """Parse and validate the module's options. `rules` are constraints between options, such as mutually_exclusive."""
+def create_module(argument_spec: dict[str, Any], private: dict[str, Any] | None = None, **rules: Any) -> AnsibleModule:
+    """Parse and validate the module's options. `rules` are constraints between options, such as mutually_exclusive.
+
+    The `private` options are not documented, and only the collection's own actions can set them.
+    """
+    if private and TASK_IS_PRIVATE in os.environ:
+        argument_spec = {**argument_spec, **private}
     return RedactingModule(argument_spec=argument_spec, supports_check_mode=True, **rules)
 
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Any
 
 from ..converge import summary
@@ -14,30 +14,19 @@ from ..converge.node_spec.desired import accepted_config, unit_names
 from ..converge.options import Limit, Origin
 from ..converge.result import error_result, render_unit
 from ..converge.session import open_host
-from ..engine import host as machine
 from ..engine.host import Host
 from ..engine.results import UnitResult
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import GPU_UNITS, NVIDIA_DRIVER, dependents_of
-from ..errors import BcdError, StepFailed
+from ..errors import BcdError
 from ..operations.passes.section import converge_section
 from ..operations.slurm_gres.passes import follow_devices
 
-NEEDS_ROOT = "Only root can apply the last accepted configuration. Set become: true for this task."
 
-
-def reapply_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the result of the module host_reapply."""
-    return reapply_units(params["rebooted_for"], params["max_disruption"], check_mode=check_mode)
-
-
-def reapply_units(rebooted_for: list[str], limit: Limit, *, check_mode: bool = False) -> dict[str, Any]:
+def reapply_units(rebooted_for: list[str], limit: Limit) -> dict[str, Any]:
     """Return the `units` that waited, and the messages of those that are `not_ready`. A failure adds `msg`."""
     try:
-        summary.check_only(rebooted_for, ())
-        if machine.open_machine().uid() != 0:
-            raise StepFailed(NEEDS_ROOT, retryable=False)
-        with open_host(check_mode, "host_reapply") as (host, records):
+        with open_host(check_mode=False, what="restore") as (host, records):
             results = reapply(rebooted_for, limit, host, records)
     except BcdError as error:
         return {**error_result(error), "units": [], "not_ready": []}

@@ -150,10 +150,30 @@ def check_space(host: Host, need: Fields) -> None:
     require_space_again(host.ask, Need(**need))
 
 
+def preview_rollout(_host: Host, **options: Any) -> Fields:
+    from .rollout_state import state_result
+
+    return state_result(options, check_mode=True)
+
+
 # These are answered in check mode too.
 QUERIES = _by_name(
-    probe, read_applied, read_spec_units, forecast_gres, find_losses, check_driver, check_space, read_updates
+    probe,
+    read_applied,
+    read_spec_units,
+    forecast_gres,
+    find_losses,
+    check_driver,
+    check_space,
+    read_updates,
+    preview_rollout,
 )
+
+
+def record_rollout(_host: Host, **options: Any) -> Fields:
+    from .rollout_state import state_result
+
+    return state_result(options, check_mode=False)
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:
@@ -216,7 +236,14 @@ def _export_metrics(host: Host) -> None:
 
 
 RECORDS = _by_name(
-    save_unverified, save_patch, save_patch_watch, save_pool_notes, save_return, keep_draining, end_kept_drain
+    record_rollout,
+    save_unverified,
+    save_patch,
+    save_patch_watch,
+    save_pool_notes,
+    save_return,
+    keep_draining,
+    end_kept_drain,
 )
 
 

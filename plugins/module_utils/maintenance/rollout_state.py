@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Move a host through the phases of a rollout, and back to its earlier configuration, for the module rollout_state."""
+"""Move a host through the phases of a rollout, and back to its earlier configuration."""
 
 from __future__ import annotations
 
@@ -54,10 +54,26 @@ PLANNED = "planned"
 UNPLANNED = "unplanned"
 MAX_REASON = 2000  # characters
 NEEDS_ROOT = "Only root can record a rollout. Set become: true for this task."
+# The options beside `state`. The module rollout_state has only the states absent and unplanned, and sets none of them.
+DEFAULTS: dict[str, Any] = {
+    "units": None,  # planned: the target of each unit, or None for a removal. unplanned: the units that stay marked
+    "run": None,  # planned: the ID of the run
+    "variables": None,  # planned: each NAME=VALUE that the host's status adds to the command of the rollout
+    "reason": None,  # why the rollout failed, or a description of the planned change
+    "condition": None,  # done: a run that resumes the rollout checks that the host is no worse
+    "drained": False,  # applying: the host is out of service
+    "ignore_processes": False,  # while a drained host changes, its driver may be replaced under pods and processes
+    "ignore_slurm": False,  # in that time, units disregard the jobs of a Slurm node that slurm_gres does not manage
+    "check_source": False,  # fail unless a source offers the driver of a rollback
+    "new_driver": None,  # the rollout's driver, or "". If set, another of the earlier branch will do for a rollback
+    "remove_units": False,  # rolling_back: remove the units that the rollout added
+    "max_disruption": "gpu",  # of rolling_back
+    "signed_spec": None,  # rolling_back applies it in place of the saved section; draining and applying verify it
+}
 
 
 def state_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
-    """Return the module's result."""
+    """Return the result of `set_state`, or of its error."""
     try:
         if machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
@@ -67,8 +83,9 @@ def state_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
         return error_result(error)
 
 
-def set_state(params: Mapping[str, Any], host: Host, records: StateFiles) -> dict[str, Any]:
+def set_state(options: Mapping[str, Any], host: Host, records: StateFiles) -> dict[str, Any]:
     """Save the next record and, for rolling_back, apply the earlier configuration. Raises BcdError."""
+    params = {**DEFAULTS, **options}
     before = read_record(host)
     if params["state"] == UNPLANNED:  # a run may have ended between its download and its record
         discard_unless_mid_change(host)
@@ -106,8 +123,8 @@ def _with_run_options(record: Record, params: Mapping[str, Any], host: Host) -> 
     if record.phase == DONE:
         returned = _returned(params, host) or record.returned
     return record._replace(
-        ignore_processes=is_changing and bool(params.get("ignore_processes")),
-        ignore_slurm=is_changing and bool(params.get("ignore_slurm")),
+        ignore_processes=is_changing and params["ignore_processes"],
+        ignore_slurm=is_changing and params["ignore_slurm"],
         returned=returned,
     )
 
@@ -140,14 +157,14 @@ def _require_rollback_source(record: Record, params: Mapping[str, Any], host: Ho
     if refusal := source_refusal(NVIDIA_DRIVER, repository, host, records, Origin.ROLLOUT):
         raise Refused(f"The host could not roll back to its driver. {refusal}")
     request: dict[str, Any] = {**record.driver, "packager": record.packager, "keeps_packager": names_packager(record)}
-    if params.get("new_driver") is not None:
+    if params["new_driver"] is not None:
         request.update(may_substitute=True, new_driver=params["new_driver"])
     return describe_choice(record, require_source(request, host, records))
 
 
 def _returned(params: Mapping[str, Any], host: Host) -> dict[str, Any] | None:
     """Return what a run that resumes this host's rollout compares the host with."""
-    mark = read_mark(host) if params.get("condition") else None
+    mark = read_mark(host) if params["condition"] else None
     return {**params["condition"], "run": mark.run} if mark else None
 
 
@@ -192,7 +209,7 @@ def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records:
         is_unreached = first.was_accepted or target == first.before or _is_waiting(unit, host, records)
         units[unit] = Change(target, first.before, is_unreached)
     reason = (params["reason"] or "")[:MAX_REASON]
-    return Mark(units, reason, earlier.run or params.get("run") or "", tuple(params.get("variables") or ()))
+    return Mark(units, reason, earlier.run or params["run"] or "", tuple(params["variables"] or ()))
 
 
 def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:

@@ -36,7 +36,7 @@ Section = dict[str, Any]
 
 
 def section_of(host: str, result: Any) -> Section:
-    """Return the section in a host's registered result of host_gather. Raises Refused if it cannot be adopted."""
+    """Return the section in a host's registered result of _gather. Raises Refused if it cannot be adopted."""
     result = result if isinstance(result, Mapping) else {}
     message = sentence(str(result.get("msg", "it returned no settings")).strip())
     if result.get("unreachable"):

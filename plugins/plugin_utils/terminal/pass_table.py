@@ -110,8 +110,6 @@ class PassReport:
             units = self._add_section(host, result)
         elif _is_unit(result):
             units = [result]
-        elif "not_ready" in result:  # host_reapply
-            units = result["units"]
         else:
             return False
         self._add_host(host, result, units, planned)

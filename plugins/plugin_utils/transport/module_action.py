@@ -12,7 +12,7 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
-from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC
+from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC, TASK_IS_PRIVATE
 from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
 from ..roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
@@ -25,7 +25,7 @@ from ..variables import InvalidVariable, Variables
 from .progress import showing_progress
 from .request import Call
 
-READ_ONLY_MODULES = ("gpu_verify", "host_doctor", "host_gather", "host_info", "host_plan", "host_status")
+READ_ONLY_MODULES = ("_gather", "gpu_verify", "host_doctor", "host_info", "host_plan", "host_status")
 SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 
 
@@ -96,7 +96,10 @@ class ModuleAction(ActionBase):
         """Return the result of a module."""
         given = self._task.environment
         layers = given if isinstance(given, list) else [given]
-        self._task.environment = [*layers, as_data(self._module_environment(task_vars))]
+        environment = self._module_environment(task_vars)
+        if call.is_private:
+            environment[TASK_IS_PRIVATE] = "1"
+        self._task.environment = [*layers, as_data(environment)]
         try:
             name = f"bettercompute.bcd.{call.module}"
             return self._execute_module(name, dict(call.args), task_vars=task_vars, wrap_async=wrap_async)

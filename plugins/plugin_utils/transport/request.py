@@ -44,6 +44,7 @@ class Call(NamedTuple):
     args: Mapping[str, Any]
     options: Mapping[str, Any]
     rules: Mapping[str, Any]
+    is_private: bool = False  # the module also accepts its PRIVATE_OPTIONS
 
     def params(self) -> dict[str, Any] | None:
         """Return the validated parameters, or None if the module has to report an error or a warning."""

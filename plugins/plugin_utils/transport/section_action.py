@@ -17,7 +17,7 @@ from ansible.errors import AnsibleActionFail
 
 from ...module_utils.engine.unit_names import MIG_LAYOUT
 from ...module_utils.units.normalize import normalize_unit_name
-from ...modules import host_info
+from ...modules import host_info, host_section
 from ..fleet.gate_names import GROUP, WAITS
 from ..fleet.sources import missed_fleet
 from ..roles.units import read_overrides
@@ -53,7 +53,7 @@ class SectionAction(ProgramAction):
         if gate is None:
             return super()._run_task(call, task_vars)
         if not self._task.async_val:  # an asynchronous job would decline too late
-            result = self._execute(call._replace(args={**call.args, "if_converged": MIG_LAYOUT}), task_vars)
+            result = self._execute(_if_converged(call), task_vars)
             if not result.get("declined"):
                 return _with_fact(result, "")
         return self._run_after_probe(call, gate, task_vars)
@@ -80,12 +80,12 @@ class SectionAction(ProgramAction):
         return _with_fact(result, message)
 
     def _gate(self, call: Call, values: Mapping[str, Any]) -> Gate | None:
-        """Return None if the task requests another layout, has its own precondition, or has invalid options."""
+        """Return None if the task requests another layout, or has invalid options."""
         from ..fleet.host_variables import SOURCES, sources_of  # loads every unit's checks, which only a fleet needs
         from ..fleet.layout_waits import gate_of
 
         params = call.params()
-        if params is None or params["if_converged"]:
+        if params is None:
             return None
         host = Variables(values, self._templar.copy_with_new_env(available_variables=values))
         return gate_of(
@@ -96,6 +96,12 @@ class SectionAction(ProgramAction):
 
     def _host_info(self, values: dict[str, Any], **options: Any) -> Any:
         return self._execute(Call("host_info", options, host_info.OPTIONS, {}), values)
+
+
+def _if_converged(call: Call) -> Call:
+    """Return the call that a host declines unless it already has the layout."""
+    options = {**call.options, **host_section.PRIVATE_OPTIONS}
+    return call._replace(args={**call.args, "if_converged": MIG_LAYOUT}, options=options, is_private=True)
 
 
 def _with_fact(result: dict[str, Any], waits: str) -> dict[str, Any]:

@@ -11,6 +11,7 @@
   rescue:
     - name: Save the result as a fact
       bettercompute.bcd._save_status:
+        of: role
       register: bcd_converge_saved
 
     - name: Restore the registered result # see plugins/plugin_utils/roles/failure.py

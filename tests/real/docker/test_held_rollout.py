@@ -93,7 +93,8 @@ def test_a_service_whose_hold_was_released_gets_it_back_on_the_failed_host(host)
     host.write("/etc/systemd/system/serve.service", SERVICE)
     host.run("docker rm --force held; systemctl start serve")
     wait_until(lambda: "wrapped" in host.run("docker ps").stdout, "the service's container")
-    assert Login(host).hold([], None, node_spec="given")["released"] == ["serve"]  # nothing else would
+    as_role = {"BCD_TASK_IS_PRIVATE": "1"}
+    assert Login(host).hold([], None, as_role, node_spec="given")["released"] == ["serve"]  # nothing else would
     failed = roll_out(host, NEWEST, bcd_rollout_retry=True, bcd_rollout_pause_services="serve")
     assert "Assign its hold again" in failed.messages, failed.messages
     converge(host, NEWEST)

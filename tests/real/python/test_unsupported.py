@@ -89,7 +89,7 @@ def test_an_installed_program_whose_python_was_downgraded(host, version):
 
 def test_every_module_checks_the_version_first(host, version):
     shutil.copytree(PLUGINS, f"{host.tree}/opt/ansible_collections/bettercompute/bcd/plugins")
-    modules = {path.stem for path in PLUGINS.glob("modules/[!_]*.py")} - {"save_inventory", "save_report"}  # docs only
+    modules = {path.stem for path in PLUGINS.glob("modules/[!_]*.py")}
     assert "sysctl" in modules
     for module in sorted(modules):
         dotted = f"ansible_collections.bettercompute.bcd.plugins.modules.{module}"

@@ -79,10 +79,10 @@ class Login(NamedTuple):
     def converge(self, units, *options):
         return self.play("converge", *options, bcd_converge_units=units)
 
-    def hold(self, assignments, generation, **options):
+    def hold(self, assignments, generation, environment=None, **options):
         """Make these the host's only holds with cdi_holds, which must succeed, and return its result."""
         given = {"assignments": assignments, "generation": generation, "exclusive": True, **options}
-        task = {"bettercompute.bcd.cdi_holds": given}
+        task = {"bettercompute.bcd.cdi_holds": given, "environment": environment or {}}
         run = self.play([{"hosts": "all", "gather_facts": False, "tasks": [task]}])
         assert run.rc == 0, run.messages
         return run.result

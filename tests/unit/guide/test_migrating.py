@@ -17,7 +17,7 @@ from tests.unit.lived_in.host import NAME
 
 def adopt(admin):
     """Return the text of bcd-adopted.yml."""
-    return adopted.render(adopted.group_hosts({NAME: adopted.section_of(NAME, admin.module("host_gather"))}))
+    return adopted.render(adopted.group_hosts({NAME: adopted.section_of(NAME, admin.module("_gather"))}))
 
 
 def converge(admin, units):

@@ -51,7 +51,8 @@ class Site:
 
     def run_module(self, name, check, options):
         module = import_module(f"ansible_collections.bettercompute.bcd.plugins.modules.{name}")
-        params = Call(name, options, module.OPTIONS, getattr(module, "RULES", {})).params()
+        spec = {**module.OPTIONS, **getattr(module, "PRIVATE_OPTIONS", {})}
+        params = Call(name, options, spec, getattr(module, "RULES", {})).params()
         assert params is not None, f"{name} rejects {options}"
         result = json.loads(json.dumps(self.admin.module(name, check, **params)))
         if "msg" in result:

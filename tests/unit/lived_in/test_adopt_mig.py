@@ -38,7 +38,7 @@ def follow_note(request, host):
 
 
 def adopt(admin):
-    gathered = admin.module("host_gather")
+    gathered = admin.module("_gather")
     return {"mig-layout": gathered["units"]["mig-layout"]}, str(gathered["notes"])
 
 

@@ -11,7 +11,7 @@ from tests.unit.lived_in.sections import driver, mig, readme, toolkit
 
 
 def adopt(admin):
-    units = admin.module("host_gather")["units"]
+    units = admin.module("_gather")["units"]
     assert "nvidia-driver" in units
     return units
 

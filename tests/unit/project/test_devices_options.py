@@ -14,19 +14,8 @@ from tests.tools.paths import TOP
 
 ROLE = TOP / "roles" / "bcd_devices"
 ROLE_ONLY = {"fail_on", "events_url", "events_headers", "events_ca_path"}
-# The role acknowledges what it delivered, and fails only after that. A NodeSpec sets the others.
-MODULE_ONLY = {
-    "max_disruption",
-    "acknowledge",
-    "fail_on",
-    "writer",
-    "complete",
-    "node_spec",
-    "rejected",
-    "planned_changes",
-    "describe_node",
-    "describe_units",
-}
+# The role acknowledges what it delivered, and fails only after that. A NodeSpec sets complete.
+MODULE_ONLY = {"acknowledge", "fail_on", "complete", "max_disruption"}
 
 
 def load(path: str) -> Any:

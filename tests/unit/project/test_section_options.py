@@ -13,15 +13,7 @@ import yaml
 
 from tests.tools.paths import TOP
 
-MODULE_ONLY = {
-    "fail_on_secrets",
-    "if_converged",
-    "complete",
-    "node_spec",
-    "writer",
-    "overridden_units",
-    "planned_releases",
-}
+MODULE_ONLY = {"fail_on_secrets", "complete"}
 
 
 def spec(module: str) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.parsing.dataloader import DataLoader
 from ansible.template import Templar
 
-from ansible_collections.bettercompute.bcd.plugins.action._verdict import ActionModule
+from ansible_collections.bettercompute.bcd.plugins.action._report import ActionModule
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.templates import as_template
 
 CONVERGED = {"section": {"state": "Converged"}, "units": []}
@@ -24,7 +24,7 @@ SKIPPED = {"skipped": True}
 
 def judge(source, **given):
     variables = {"inventory_hostname": "gpu-01", "bcd_discovery": {}, "bcd_plan": CONVERGED, **given}
-    task = Mock(args={"source": source}, async_val=0, no_log=False)
+    task = Mock(args={"step": "judge", "source": source}, async_val=0, no_log=False)
     return ActionModule(task, Mock(), Mock(), Mock(), Templar(DataLoader(), variables)).run(None, variables)
 
 

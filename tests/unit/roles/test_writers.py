@@ -14,10 +14,10 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.request import record_rollout
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.reset.run import RESTORE_LATER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
-from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import describe_progress
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.passes import status_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.waits import describe_for_task
@@ -200,11 +200,10 @@ def test_a_section_does_not_lift_the_limit_of_a_task(host):
 
 
 def test_a_rollback_keeps_the_unit_that_a_task_added_meanwhile(host):
-    params = {name: option.get("default") for name, option in rollout_state.OPTIONS.items()}
     role(SYSCTL)
-    task("rollout_state", **{**params, "state": "applying"})
+    record_rollout(host, state="applying")
     pass_through()
-    assert task("rollout_state", **{**params, "state": "rolling_back", "remove_units": True})["units"]
+    assert record_rollout(host, state="rolling_back", remove_units=True)["units"]
     assert is_passed_through(host)
 
 

@@ -40,6 +40,6 @@ def test_an_awx_job_imports_a_fleets_code_before_it_forks():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("action", ["save_report", "host_status"])
+@pytest.mark.parametrize("action", ["_report", "host_status"])
 def test_a_report_imports_no_probes(action):
     assert "module_utils.engine.host" not in imported_by(action)

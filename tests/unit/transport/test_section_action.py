@@ -93,6 +93,7 @@ def test_a_host_that_declines_is_probed_and_keeps_its_layout_while_a_gpu_is_busy
 )
 def test_a_closed_gate_fails_a_task_as_any_wait_does(options, check_mode, fails):
     task = Section(DECLINED, probed([BUSY, IDLE]), CONVERGED, **options)
+    task.OPTIONS = {**host_section.OPTIONS, **host_section.PRIVATE_OPTIONS}  # as in the role
     task._task.check_mode = check_mode
     result = task.run(None, VARIABLES)
     assert result.get("failed", False) is fails
@@ -149,8 +150,8 @@ def test_a_busy_gpu_with_unreadable_instances_blocks_changes_to_the_others():
 
 @pytest.mark.parametrize(
     "options",
-    [{"units": {"mig-layout": {"layout": "off"}}}, {"units": {}}, {"units": OF_POOL, "if_converged": "mig-layout"}],
-    ids=["another layout", "no layout", "own precondition"],
+    [{"units": {"mig-layout": {"layout": "off"}}}, {"units": {}}],
+    ids=["another layout", "no layout"],
 )
 def test_other_tasks_are_not_gated(options):
     task = Section(DECLINED, **options)

@@ -33,17 +33,12 @@ UNPINNED = (
 
 
 class Intent(NamedTuple):
-    """The content of a signed spec. `host` and `devices` are None if the spec does not manage them.
-
-    `verified` is false if this account cannot read root's pins or state files. Such a spec is only planned, not
-    trusted.
-    """
+    """The content of a signed spec. `host` and `devices` are None if the spec does not manage them."""
 
     node_id: str
     generation: int
     host: Mapping[str, Mapping[str, Any]] | None
     devices: tuple[Mapping[str, Any], ...] | None
-    verified: bool = True
     complete: bool = False
 
 
@@ -121,11 +116,11 @@ def _accept_spec(
 
 
 def _parse_unverified(signed_spec: Any) -> Intent:
-    """Parse a spec that this account cannot verify. Raises Refused if it is malformed."""
+    """Parse a spec that this account can only plan, because it cannot verify it. Raises Refused if it is malformed."""
     from ...trust.envelope import parse_desired_state, parse_envelope
 
     spec = parse_desired_state(parse_envelope(signed_spec).body)
-    return Intent(spec.node_id, spec.generation, spec.host, spec.devices, verified=False, complete=spec.complete)
+    return Intent(spec.node_id, spec.generation, spec.host, spec.devices, complete=spec.complete)
 
 
 def _refuse_unsigned(host: Host, pins: Pins) -> None:

@@ -76,13 +76,6 @@ class DevicesRequest(NamedTuple):
     check: bool
 
 
-class IntentRequest(NamedTuple):
-    """host.intent: verify a signed spec and return its content."""
-
-    signed_spec: Mapping[str, Any]
-    check: bool
-
-
 class QueryRequest(NamedTuple):
     """host.info, host.status or host.doctor, which only read, or host.health, which saves its findings."""
 
@@ -108,7 +101,7 @@ class SliceRequest(NamedTuple):
     limits: Mapping[str, Any] | None
 
 
-Request = Union[UnitRequest, SectionRequest, DevicesRequest, IntentRequest, QueryRequest, FileRequest, SliceRequest]
+Request = Union[UnitRequest, SectionRequest, DevicesRequest, QueryRequest, FileRequest, SliceRequest]
 
 
 def _option_types(record: type) -> dict[str, tuple[type, ...]]:
@@ -140,7 +133,6 @@ OPS: dict[str, dict[str, tuple[type, ...]]] = {
     "host.status": {},
     "host.doctor": {"expected_rdma_ports": (NUMBER,), "expected_rdma_rate": (NUMBER,)},
     "host.health": {"check": (FLAG,), "expected_gpus": (NUMBER,)},
-    "host.intent": {"signed_spec": (OBJECT,), "check": (FLAG,)},
     "file.write": {"kind": (TEXT,), "id": (TEXT, NULL), "content": (TEXT, NULL)},
     "slice.apply": {"slice": (TEXT,), "limits": (OBJECT,)},
     "slice.remove": {"slice": (TEXT,)},
@@ -212,8 +204,6 @@ def _build_request(fields: dict[str, Any]) -> Request:
         return _section(fields)
     if op == "devices":
         return _devices(fields)
-    if op == "host.intent":
-        return IntentRequest(**fields)
     if op == "file.write":
         return _file(fields)
     if op in ("slice.apply", "slice.remove"):
@@ -228,7 +218,7 @@ def op_name(parsed: Request) -> str:
     if isinstance(parsed, SliceRequest):
         return "slice.remove" if parsed.limits is None else "slice.apply"
     names = {UnitRequest: "host.unit", SectionRequest: "host.section", DevicesRequest: "devices"}
-    return names.get(type(parsed), "host.intent" if isinstance(parsed, IntentRequest) else "file.write")
+    return names.get(type(parsed), "file.write")
 
 
 def _check_unit_names(units: list[Any]) -> None:

@@ -41,7 +41,6 @@ from ...operations.passes.holds import run_holds
 from ...operations.passes.section import run_section
 from ...operations.passes.single_unit import unit_context, unit_result
 from ...operations.passes.status import status_result
-from ...operations.signed.host_intent import intent_result
 from ...system.packages.repository import FIELD as REPOSITORY
 from ...trust.allowed_clusters import parse_allowed_clusters
 from ...trust.allowed_sources import require_allowed_source
@@ -164,8 +163,6 @@ def _dispatch(parsed: request.Request) -> dict[str, Any]:
         return _section(parsed)
     if isinstance(parsed, request.DevicesRequest):
         return _devices(parsed)
-    if isinstance(parsed, request.IntentRequest):
-        return intent_result(parsed.signed_spec)
     if isinstance(parsed, request.FileRequest):
         return file_result(parsed)
     if isinstance(parsed, request.SliceRequest):

@@ -65,7 +65,7 @@ class Section(NamedTuple):
 
     @property
     def signed_rollback(self) -> dict[str, Any]:
-        """The option of rollout_state that carries the rollback's signed spec, if there is one."""
+        """The option of record_rollout that carries the rollback's signed spec, if there is one."""
         if self.rollback_spec is None:
             return {}
         return {"signed_spec": self.rollback_envelope}

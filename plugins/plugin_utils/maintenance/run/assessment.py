@@ -169,7 +169,7 @@ def _check_rollback(host: RemoteHost, facts: Facts, change: Change, options: Opt
     if not options.change.rollback:
         return {}
     given = {**rollback_check(facts, change, options), **options.section.signed_rollback}
-    return host.module("rollout_state", check=True, state=phases.DRAINING, **given)
+    return host.preview_rollout(phases.DRAINING, **given)
 
 
 def _entry(identity: Identity, facts: Facts, options: Options, decision: Decision) -> Entry:

@@ -127,7 +127,7 @@ def write_mark(ledger: Ledger, host: RemoteHost, entry: Entry) -> Result:
     if inside and not mark.units:
         mark = ledger.entry(inside[0]).mark
     given = {"units": mark.units, "reason": mark.description, "variables": list(mark.variables)}
-    return host.module("rollout_state", check=False, state="planned", run=ledger.plan().lease["run"], **given)
+    return host.record_rollout("planned", run=ledger.plan().lease["run"], **given)
 
 
 def hosts_to_unmark(ledger: Ledger, summary: RunSummary) -> list[str]:
@@ -163,5 +163,5 @@ def _loses_mark(entry: Entry, pool: Pool, marks: PoolMarks) -> bool:
 def unmark_host(host: RemoteHost, mark: Mark) -> str:
     """Remove a host's mark, except for its lasting units. Return the error, or ""."""
     if not mark.units:  # it has another host's, or an earlier run's
-        return problem_of(host.module("rollout_state", state="unplanned"))
-    return problem_of(host.module("rollout_state", state="unplanned", units=dict.fromkeys(mark.lasting)))
+        return problem_of(host.record_rollout("unplanned"))
+    return problem_of(host.record_rollout("unplanned", units=dict.fromkeys(mark.lasting)))

@@ -89,7 +89,7 @@ def _take_out(ledger: Ledger, host: RemoteHost, entry: Entry, options: Options, 
     with suppress(Stop):
         host.save_unverified(record)
     if options.playbook == ROLLOUT:
-        host.module("rollout_state", state=phases.FAILED, reason=reason)
+        host.record_rollout(phases.FAILED, reason=reason)
         write_mark(ledger, host, entry)
     if options.drain.cordons:
         host.module("kube_node", state="cordoned")

@@ -84,7 +84,7 @@ def _describe_added_units(options: Options, result: Result) -> str:
 
 def _record_failure(context: Context, failure: Blocker) -> bool:
     """Keep the host out of service, and return whether its failure could be recorded."""
-    recorded = context.host.module("rollout_state", state=phases.FAILED, reason=failure.message)
+    recorded = context.host.record_rollout(phases.FAILED, reason=failure.message)
     keep_out(context)
     return "rollout" in recorded
 

@@ -26,7 +26,7 @@ from ..stages.gpu_test import run_gpu_test
 from ..stages.release import keep_draining, release_unchanged
 from .rollback import fail_change, roll_back_earlier_failure
 
-POSTPONED = "postponed"  # a state of rollout_state that is no phase
+POSTPONED = "postponed"  # a state of record_rollout that is no phase
 TOO_EARLY = "Edit a node's Gres only when a run asks for it: before that, slurmctld would end its GPU jobs."
 
 
@@ -109,5 +109,5 @@ def _postpone(context: Context, blocker: Blocker | None, jobs: str = "") -> Outc
     outcome = release_unchanged(context, blocker, jobs)
     is_still_draining = outcome.keeps_drain or (outcome.has_failed and outcome.is_unavailable)
     if not is_still_draining:
-        context.host.module("rollout_state", state=POSTPONED)
+        context.host.record_rollout(POSTPONED)
     return outcome

@@ -68,7 +68,7 @@ def check_packages(host: RemoteHost, change: Change, section: Section, *, downlo
 
 
 def rollback_check(facts: Facts, change: Change, options: Options) -> dict[str, Any]:
-    """Return the options with which rollout_state checks the driver of a rollback. A signed spec names its version."""
+    """Return the options with which the host checks the driver of a rollback. A signed spec names its version."""
     is_needed = (
         options.change.rollback and change.changes_driver and facts.stored.rollout.phase not in phases.MID_CHANGE
     )

@@ -83,7 +83,7 @@ def prepare_change(context: Context) -> None:
 
 def record_phase(context: Context, phase: str, if_failed: Effect = Effect.SKIP, **options: Any) -> None:
     """Record the rollout's phase on the host. Raises Stop."""
-    result = context.host.module("rollout_state", state=phase, **_waivers(context.options), **options)
+    result = context.host.record_rollout(phase, **_waivers(context.options), **options)
     if "rollout" not in result:
         raise Stop(Blocker("RecordFailed", if_failed, f"Cannot record the rollout on the host: {problem_of(result)}"))
 
@@ -213,9 +213,8 @@ def _run_pass(context: Context) -> Result:
     section = options.section
     if WorkKind.ROLLBACK in context.work.kinds:
         given = {**_waivers(options), **section.signed_rollback}
-        return context.host.module(
-            "rollout_state",
-            state=phases.ROLLING_BACK,
+        return context.host.record_rollout(
+            phases.ROLLING_BACK,
             remove_units=options.change.remove_units,
             max_disruption=options.max_disruption,
             **given,

@@ -139,7 +139,7 @@ def read_rollout_section(
     if not change.remove_units:
         only = [unit for unit in named_units(section) if only is None or unit in only]
     signed = section.get("signed_spec")
-    rollback = _or_none(variables.get(ROLLBACK_SPEC))
+    rollback = _or_none(variables.get_parsed(ROLLBACK_SPEC))
     return Section(
         is_given=manages_units(section),
         settings=settings,

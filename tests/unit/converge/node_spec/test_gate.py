@@ -174,7 +174,7 @@ def test_an_account_that_cannot_see_the_pins_plans_unverified() -> None:
     host.user, host.unreadable = 1000, {CONFIG}
     predicted = PredictedHost(host)
     assert verify_spec(predicted, None) is None
-    assert verify_spec(predicted, SPEC) == INTENT._replace(verified=False)
+    assert verify_spec(predicted, SPEC) == INTENT
     with pytest.raises(Refused, match="expected Base64 text"):
         verify_spec(predicted, {**SPEC, "body": "?"})
 
@@ -184,7 +184,7 @@ def test_an_account_that_cannot_read_the_state_files_plans_unverified(path: str)
     host = pinned(False, True, ROOTLESS)
     host.user, host.unreadable = 1000, {path}
     predicted = PredictedHost(host)
-    assert verify_spec(predicted, SPEC) == INTENT._replace(verified=False)
+    assert verify_spec(predicted, SPEC) == INTENT
     assert verify_spec(predicted, None) is None
 
 

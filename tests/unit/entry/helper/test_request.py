@@ -45,10 +45,9 @@ DEVICES: dict[str, Any] = {
     "check": False,
 }
 HOLD: dict[str, Any] = {"allocation_id": "alloc_1", "binding": "BINDING_HOLD", "devices": [{"id": "GPU-1"}]}
-INTENT: dict[str, Any] = {"op": "host.intent", "signed_spec": {}, "check": False}
 FILE: dict[str, Any] = {"op": "file.write", "kind": "cdi", "id": "alloc_1", "content": None}
 SLICE: dict[str, Any] = {"op": "slice.apply", "slice": "bcd-alloc-alloc_1.slice", "limits": {}}
-EACH = (UNIT, SECTION, DEVICES, INTENT, FILE, SLICE, {"op": "host.info"}, {"op": "host.status"}, {"op": "host.doctor"})
+EACH = (UNIT, SECTION, DEVICES, FILE, SLICE, {"op": "host.info"}, {"op": "host.status"}, {"op": "host.doctor"})
 BOTH = "To fix this, run the playbook bettercompute.bcd.enroll as root, which installs the collection's bcd program."
 
 
@@ -128,9 +127,7 @@ def test_a_boolean_is_not_a_number() -> None:
 @pytest.mark.parametrize("op", ["host.reboot", "", None, 7, ["host.unit"], "host.unit\u202e"])
 def test_an_unknown_op_is_refused_with_the_helper_s_version(op: Any) -> None:
     told = refused({**UNIT, "op": op})
-    known = (
-        "host.unit, host.section, devices, host.info, host.status, host.doctor, host.health, host.intent, file.write"
-    )
+    known = "host.unit, host.section, devices, host.info, host.status, host.doctor, host.health, file.write"
     assert told == (
         f"The request has an unknown op {op!a}. bcd helper {VERSION} supports {known}, slice.apply, slice.remove. "
         + BOTH

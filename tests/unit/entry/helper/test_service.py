@@ -270,15 +270,6 @@ def test_a_signed_unit_is_applied_from_the_spec_and_a_tampered_one_is_not(host: 
     assert host.text(SWAPPINESS) == "10\n"
 
 
-def test_host_intent_returns_the_content_of_a_signed_spec(host: FakeHost, plane: ControlPlane) -> None:
-    spec = plane.desired_state(node_id="node-1", generation=2, host={"sysctl": {"vm.swappiness": 10}})
-    result = ask({"op": "host.intent", "signed_spec": spec, "check": False})
-    assert result["node_id"] == "node-1"
-    assert result["generation"] == 2
-    assert result["units"] == {"sysctl": {"vm.swappiness": 10}}
-    assert untouched(host)
-
-
 # -- the service
 
 

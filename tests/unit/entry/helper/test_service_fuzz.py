@@ -57,7 +57,6 @@ SENT = {
     "host.unit": UNIT,
     "host.section": {**SECTION, "units": {"sysctl": {"vm.swappiness": 10}}},
     "devices": {**DEVICES, "assignments": []},
-    "host.intent": {"op": "host.intent", "signed_spec": SPEC, "check": False},
     "file.write": {"op": "file.write", "kind": "cdi", "id": "a", "content": None},
     "slice.apply": {"op": "slice.apply", "slice": "bcd-alloc-a.slice", "limits": {}},
     "slice.remove": {"op": "slice.remove", "slice": "bcd-alloc-a.slice"},
@@ -117,7 +116,7 @@ def test_nothing_is_applied_that_was_not_signed(sent: dict[str, Any]) -> None:
 
 
 @settings(max_examples=examples(100), deadline=None)
-@given(st.data(), st.sampled_from(["host.unit", "host.section", "devices", "host.intent"]))
+@given(st.data(), st.sampled_from(["host.unit", "host.section", "devices"]))
 def test_a_spec_with_one_changed_character_is_refused(data: st.DataObject, op: str) -> None:
     """Or the same spec, where base64 and PEM have more than one text for the same bytes."""
     spec = tampered(data.draw, SPEC)

@@ -17,7 +17,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.down
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import require_target
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.rollout_state import set_state
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.packages.downloads import PATH
-from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
 from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, bare, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 
@@ -29,8 +28,7 @@ def take_lease(host, run="first"):
 
 
 def set_phase(host, state, **options):
-    defaults = {name: option.get("default") for name, option in OPTIONS.items()}
-    return set_state({**defaults, "state": state, **options}, host, StateFiles(host))
+    return set_state({"state": state, **options}, host, StateFiles(host))
 
 
 def prepare(host, settings, rollback=True, run="first"):

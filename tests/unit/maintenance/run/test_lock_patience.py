@@ -22,6 +22,6 @@ def test_a_pass_waits_for_the_lock_for_the_patience_of_a_live_lease(tmp_path, mo
     monkeypatch.setattr(lock.rootfs, "open_lock", lambda _path: os.open(path, os.O_RDWR))
     with path.open("w") as agent:
         fcntl.flock(agent, fcntl.LOCK_EX)
-        with pytest.raises(lock.LockHeld, match=f"after {waits} seconds"), lock.host_lock(host, "host_reapply"):
+        with pytest.raises(lock.LockHeld, match=f"after {waits} seconds"), lock.host_lock(host, "restore"):
             pass
     assert host.now == pytest.approx(waits, abs=1)

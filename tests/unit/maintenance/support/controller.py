@@ -80,6 +80,8 @@ class Action(_maintenance_step.ActionModule):
 
 
 def _operation_name(call: Call) -> str:
+    if call.args.get("request") in ("record_rollout", "preview_rollout"):
+        return f"rollout_state {call.args['arguments']['state']}"
     if call.module == "_maintenance":
         return call.args.get("request", "lease")
     return SECTION_OPERATIONS.get(call.module) or f"{call.module} {call.args.get('state', '')}".strip()

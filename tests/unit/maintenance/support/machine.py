@@ -49,7 +49,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, blockers
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance
-from ansible_collections.bettercompute.bcd.plugins.modules import rollout_state as rollout_state_module
 from tests.unit.fakes.fake_host import FakeHost
 
 OLD, NEW = "580.95.05", "595.58.03"
@@ -296,7 +295,7 @@ class Machine:
         return self.findings
 
     def rollout_state(self, check: bool, **options: Any) -> Result:
-        return rollout_state.state_result(module_params(rollout_state_module, options), check)
+        return rollout_state.state_result(options, check)
 
     def kube_node(
         self,

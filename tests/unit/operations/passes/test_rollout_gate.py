@@ -18,7 +18,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
     mark_facts,
     read_mark,
 )
-from ansible_collections.bettercompute.bcd.plugins.modules.rollout_state import OPTIONS
 from tests.unit.converge.guarded import MIG, GuardedHost
 
 OLD, NEW, EDITED = {"text": "old"}, {"text": "new"}, {"text": "edited"}
@@ -26,8 +25,7 @@ ROUTES = ("module", "helper")
 
 
 def set_state(state, check=False, **options):
-    defaults = {name: spec.get("default") for name, spec in OPTIONS.items()}
-    return state_result({**defaults, "state": state, **options}, check)
+    return state_result({"state": state, **options}, check)
 
 
 def held_units(result):

@@ -1,41 +1,27 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The private action that fails a host of the playbooks plan and status, whose other tasks ignore errors."""
+"""Fail a host of the playbooks plan and status, whose earlier tasks ignore errors."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
 
-from ansible.plugins.action import ActionBase
-
-from ..module_utils.converge.summary import FAIL_ON
-from ..module_utils.units.normalize import normalize_unit_name
-from ..plugin_utils.report.document import STATUS, verdict
-from ..plugin_utils.roles.units import named_units, read_section
-from ..plugin_utils.terminal.changes import describe_unlisted
-from ..plugin_utils.terminal.plain_lines import show
-from ..plugin_utils.variables import UNSET, InvalidVariable, Variables
+from ...module_utils.converge.summary import FAIL_ON
+from ...module_utils.units.normalize import normalize_unit_name
+from ..report.document import verdict
+from ..roles.units import named_units, read_section
+from ..variables import UNSET, InvalidVariable, Variables
+from .changes import describe_unlisted
+from .plain_lines import show
 
 DEFAULT_FAIL_ON = "failed"
 
 
-class ActionModule(ActionBase):
-    """Judge the results that the playbook registered. This needs no connection, so an unreachable host fails too."""
-
-    _requires_connection = False
-
-    def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
-        super().run(tmp, task_vars)
-        host = Variables(task_vars or {}, self._templar)
-        if self._task.args["source"] == STATUS:
-            return _judge_status(self._task, host, host.values["bcd_status"])
-        return _judge_plan(host)
-
-
-def _judge_status(task: Any, host: Variables, status: Mapping[str, Any]) -> dict[str, Any]:
+def judge_status(task: Any, host: Variables) -> dict[str, Any]:
     """Return a failure, or print the status."""
+    status = host.values["bcd_status"]
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
     lines = [*(status.get("report") or ()), *describe_unlisted(_unlisted_units(status, host))]
@@ -53,7 +39,8 @@ def _unlisted_units(status: Mapping[str, Any], host: Variables) -> set[str]:
     return {unit["unit"] for unit in status.get("units") or () if section and unit["unit"] not in listed}
 
 
-def _judge_plan(host: Variables) -> dict[str, Any]:
+def judge_plan(host: Variables) -> dict[str, Any]:
+    """Return a failure with the reason, or an unchanged result. Raises InvalidVariable."""
     units = host.values["bcd_plan"]
     if host.values["bcd_discovery"].get("unreachable"):  # the plan was skipped
         units = host.values["bcd_discovery"]

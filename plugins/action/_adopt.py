@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The action plugin of save_inventory, which writes the gathered settings of all hosts on the controller."""
+"""The private action of the playbook adopt."""
 
 from __future__ import annotations
 
@@ -11,20 +11,13 @@ from pathlib import Path
 from typing import Any
 
 from ansible.errors import AnsibleActionFail
-from ansible.plugins.action import ActionBase
 
 from ..module_utils.errors import Refused
 from ..plugin_utils.files import PUBLIC, write_atomically
 from ..plugin_utils.fleet import adopted
 from ..plugin_utils.play_hosts import included_hosts
+from ..plugin_utils.transport.action import ProgramAction
 
-OPTIONS: dict[str, dict[str, Any]] = {
-    "results": {"type": "str", "required": True},
-    "path": {"type": "str", "required": True},
-    # Unused, but the action group's module_defaults may pass them to every module.
-    "max_disruption": {"type": "str", "choices": ["none", "service", "gpu"], "default": "gpu"},
-    "signed_spec": {"type": "dict"},
-}
 OTHER_SOURCES = ("bcd_converge_units", "bcd_converge_wire_units", "bcd_converge_overrides", "bcd_converge_signed_spec")
 OTHER_SOURCE_WARNING = (
     "The inventory already sets bcd_converge_units or another source of units for {hosts}, which can take precedence "
@@ -32,28 +25,30 @@ OTHER_SOURCE_WARNING = (
 )
 
 
-class ActionModule(ActionBase):
-    """Write the inventory. This needs no connection, so it also runs for an unreachable host."""
+class ActionModule(ProgramAction):
+    """Gather a host's settings, or with `path` write those of all hosts as an inventory."""
 
-    TRANSFERS_FILES = False
-    _requires_connection = False
+    MODULE = "_gather"
 
-    def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
-        super().run(tmp, task_vars)
-        _unused, params = self.validate_argument_spec(argument_spec=OPTIONS)
-        variables = task_vars or {}
+    def run(self, tmp: Any = None, task_vars: dict[str, Any] | None = None) -> Any:
+        if "path" in self._task.args:
+            return self._write_inventory(str(self._task.args["path"]), task_vars or {})
+        return super().run(tmp, task_vars)
+
+    def _write_inventory(self, name: str, variables: Mapping[str, Any]) -> dict[str, Any]:
+        """This needs no connection, so it also runs for an unreachable host."""
         sections = {}
         not_adopted = {}
         configured = []
         for host in included_hosts(variables):
             own = variables["hostvars"][host]
             try:
-                sections[host] = adopted.section_of(host, own.get(params["results"]))
+                sections[host] = adopted.section_of(host, own.get("bcd_gathered"))
             except Refused as error:
                 not_adopted[host] = error.message
             else:
                 configured += [host] if _has_other_source(own) else []
-        path = Path(os.path.realpath(os.path.expanduser(params["path"])))
+        path = Path(os.path.realpath(os.path.expanduser(name)))
         try:
             result = self._save(path, sections)
         except Refused as error:

@@ -1,21 +1,19 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The private action that runs host_section or host_plan with the options in the variables of the role bcd_converge."""
+"""The base of the actions that run host_section or host_plan with the variables of the role bcd_converge."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from functools import partial
 from typing import Any
 
-from ..module_utils.formats.option_names import rename_options
-from ..modules.host_section import OPTIONS, RULES
-from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.node_spec.source import option_names
-from ..plugin_utils.roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
-from ..plugin_utils.roles.tags import Selection, describe_skipped, selection
-from ..plugin_utils.roles.units import (
+from ...module_utils.formats.option_names import rename_options
+from ...modules import host_section
+from ..node_spec.source import option_names
+from ..roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
+from ..roles.tags import Selection, describe_skipped, selection
+from ..roles.units import (
     lacks_pool_config,
     leaves_units_alone,
     manages_units,
@@ -24,18 +22,20 @@ from ..plugin_utils.roles.units import (
     section_source,
     section_writer,
 )
-from ..plugin_utils.terminal.plans import without_state_files
-from ..plugin_utils.transport.action import add_warnings, skipped
-from ..plugin_utils.transport.request import Call
-from ..plugin_utils.transport.section_action import SectionAction
-from ..plugin_utils.variables import UNSET, Variables
+from ..terminal.plans import without_state_files
+from ..variables import UNSET, Variables
+from .action import add_warnings, skipped
+from .request import Call
+from .section_action import SectionAction
 
+OPTIONS = {**host_section.OPTIONS, **host_section.PRIVATE_OPTIONS}
+RULES = host_section.RULES
 NO_UNITS = "The spec manages no units."
 VARIABLES = {name: f"bcd_converge_{name}" for name in OPTIONS.keys() - set(MODULE_ONLY)}
 
 
-class ActionModule(SectionAction):
-    """The task's arguments replace variables. The options that `without` lists keep their defaults."""
+class RoleSectionAction(SectionAction):
+    """Read the options from a host's variables, and run a pass or a plan with them."""
 
     OPTIONS = OPTIONS
     RULES = RULES
@@ -44,15 +44,8 @@ class ActionModule(SectionAction):
     def _is_summarized(self) -> bool:
         return True
 
-    def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        host = Variables(task_vars, self._templar)
-        arguments = dict(call.args)
-        is_first = bool(arguments.pop("first", False))  # of the parts of a NodeStatus
-        run = partial(self._run_with, arguments, task_vars)
-        return with_reply(host, "host", run, is_plan=self._task.check_mode, is_first=is_first)
-
     def _run_with(self, arguments: Mapping[str, Any], task_vars: dict[str, Any]) -> Any:
-        """Return the result of a pass or a plan with these task arguments."""
+        """Return the result of a pass or a `plan`. Arguments replace variables; those in `without` are not read."""
         given = dict(arguments)
         module = "host_plan" if given.pop("plan", False) else "host_section"
         without = given.pop("without", ())
@@ -87,7 +80,7 @@ class ActionModule(SectionAction):
     def _run_section(self, module: str, options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a module as a task of its own would: with its module_defaults and behind the MIG gate."""
         args = {**module_defaults(self._task.module_defaults, f"bettercompute.bcd.{module}", host), **options}
-        result = super()._run_task(Call(module, args, OPTIONS, RULES), dict(host.values))
+        result = super()._run_task(Call(module, args, OPTIONS, RULES, is_private=True), dict(host.values))
         if result.get("declined") and options.get("units", UNSET) is None:
             raise missing_section_error(host)
         return dict(rename_options(result, option_names(host, VARIABLES)))

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The action plugin of save_report, which builds and writes the report of all hosts on the controller."""
+"""The private action that reports the results of the playbooks plan and status."""
 
 from __future__ import annotations
 
@@ -23,23 +23,22 @@ from ..plugin_utils.report.messages import host_lines
 from ..plugin_utils.report.patching_text import patching_lines
 from ..plugin_utils.templates import is_plain
 from ..plugin_utils.terminal.pass_table import PassReport
+from ..plugin_utils.terminal.verdicts import judge_plan, judge_status
 from ..plugin_utils.terminal.waits import has_callback
+from ..plugin_utils.variables import Variables
 
 OPTIONS: dict[str, dict[str, Any]] = {
+    "step": {"type": "str", "choices": ["judge", "write"], "required": True},
     "source": {"type": "str", "choices": [PLAN, STATUS], "required": True},
-    "results": {"type": "str", "required": True},
-    "devices": {"type": "str"},
-    "facts": {"type": "str"},
     "path": {"type": "str", "default": ""},
     "keep": {"type": "int", "default": 30},
-    # Unused, but the action group's module_defaults may pass them to every module.
-    "max_disruption": {"type": "str", "choices": ["none", "service", "gpu"], "default": "gpu"},
-    "signed_spec": {"type": "dict"},
 }
+# The variables with each host's units, holds and facts
+REGISTERED = {PLAN: ("bcd_plan", "bcd_devices_plan", "bcd_discovery"), STATUS: ("bcd_status", None, None)}
 
 
 class ActionModule(ActionBase):
-    """Write the report. This needs no connection, so unreachable hosts are included."""
+    """Judge a host, or write the report of all. This needs no connection, so unreachable hosts are included."""
 
     TRANSFERS_FILES = False
     _requires_connection = False
@@ -47,10 +46,16 @@ class ActionModule(ActionBase):
     def run(self, tmp: str | None = None, task_vars: dict[str, Any] | None = None) -> dict[str, Any]:
         super().run(tmp, task_vars)
         _unused, params = self.validate_argument_spec(argument_spec=OPTIONS)
+        variables = task_vars or {}
+        if params["step"] == "write":
+            return self._write(params, variables)
+        host = Variables(variables, self._templar)
+        return judge_status(self._task, host) if params["source"] == STATUS else judge_plan(host)
+
+    def _write(self, params: Mapping[str, Any], variables: Mapping[str, Any]) -> dict[str, Any]:
         if params["keep"] < 0:
             raise AnsibleActionFail(f"Invalid keep {params['keep']}: use the number of runs to keep, or 0 for none.")
-        variables = task_vars or {}
-        registered = [params["results"], params["devices"], params["facts"]]
+        registered = REGISTERED[params["source"]]
         names = [*filter(None, registered), *(f"bcd_{key}" for key in PLACE_KEYS)]
         hosts = {host: _variables_of(host, variables["hostvars"], names) for host in included_hosts(variables)}
         results, devices, facts = (_registered(hosts, name) for name in registered)
@@ -79,10 +84,6 @@ class ActionModule(ActionBase):
         return {
             "changed": False,
             "page": page,
-            "summary": document["summary"],
-            "states": {name: host["state"] for name, host in document["hosts"].items()},
-            "lines": lines,
-            "removals": removals,
             "text": [*text, *patching_lines(document)],
             "ansible_stats": {"data": stats, "per_host": False, "aggregate": True},
         }

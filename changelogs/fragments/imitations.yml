@@ -1,6 +1,9 @@
 ---
 bugfixes:
   - >-
+    patch playbook - ``patch_dry_run: true``, without the prefix ``bcd_``, was ignored and the hosts were rebooted. It
+    now stops the run, as the same slip does in the other maintenance playbooks.
+  - >-
     converge playbook - with ``--skip-tags``, a ``vfio`` or ``kernel-arguments`` unit that had left the inventory stayed
     on the host. It is now removed like any other unit that is not skipped.
 removed_features:
@@ -17,8 +20,8 @@ removed_features:
 breaking_changes:
   - >-
     enroll playbook - it installs the device plugin in a pool whose ``policy.kubernetes`` has ``gpu: device-plugin``,
-    ``gpu: true`` or ``gpuApi: dra``, where it used to warn that a host has none. To stay without the plugin, set ``gpu:
-    false`` there.
+    ``gpu: true`` or ``gpuApi: dra``, where it used to warn that a host has none. To stay without the plugin, set
+    ``gpu: false`` there.
   - >-
     fleet inventory - a host that release 0.1.0 set up fails with "the host was set up without discovery" where it used
     to warn that a discovered label would add or remove a unit. Set ``bcd_fleet_discovery`` to true or false.

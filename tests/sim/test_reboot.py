@@ -334,7 +334,7 @@ def test_text_from_hosts_is_never_evaluated_on_the_controller(make: Maker, tmp_p
 
 @pytest.mark.matrix
 @newest_core
-def test_tasks_mode_records_a_reboot_without_steps_and_one_that_was_not_enough(make: Maker) -> None:
+def test_converge_records_a_reboot_without_steps_and_one_that_was_not_enough(make: Maker) -> None:
     hosts = make(loaded=NESTED, misbooted=ISOLATED)
     loaded, misbooted = hosts.host("loaded"), hosts.host("misbooted")
     loaded.hold_module("kvm_intel", 1)

@@ -149,10 +149,10 @@ def _resembles_dry_run(name: str, playbook: str) -> bool:
     if name in KNOWN:
         return bool(playbook) and name.endswith("_dry_run") and name not in _dry_run_names(playbook)
     if playbook:
-        sequence = "reboot" if playbook == "patch" else playbook
-        prefixes = "rollout|reboot|reset|maintenance|converge"
-        pattern = rf"{sequence}dryrun|bcd.*dryrun.*|bcd({prefixes})?(is)?(dry.*|{DRY_RUN_SYNONYM})"
-        return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [f"bcd_{sequence}_dry_run"])
+        owners = ("patch", "reboot") if playbook == "patch" else (playbook,)
+        prefixes = "rollout|patch|reboot|reset|maintenance|converge"
+        pattern = rf"({'|'.join(owners)})dryrun|bcd.*dryrun.*|bcd({prefixes})?(is)?(dry.*|{DRY_RUN_SYNONYM})"
+        return bool(re.fullmatch(pattern, letters)) or _is_typo(name, [f"bcd_{owner}_dry_run" for owner in owners])
     if not OURS.match(name) or SITE_FLAGS.fullmatch(name):
         return False
     pattern = rf"bcd(converge|devices|enroll|uninstall)?(is)?(dry|dryrun(mode|only|enabled)?|{DRY_RUN_SYNONYM})"

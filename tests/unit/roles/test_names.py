@@ -32,6 +32,12 @@ def test_a_near_miss_of_the_dry_run_stops_a_real_run_only(name):
     assert len(check({name: "False"})) <= 1
 
 
+@pytest.mark.parametrize("name", ["patch_dry_run", "reboot_dry_run", "bcd_patch_dyr_run", "bcd_patch_preview"])
+def test_a_near_miss_of_the_dry_run_of_patch_stops_it(name):
+    with pytest.raises(InvalidVariable, match=f"ignores {name}. For a dry run, set bcd_patch_dry_run=true"):
+        check({name: "true"}, "patch")
+
+
 @pytest.mark.parametrize("playbook", ["reboot", "reset"])
 def test_each_playbook_has_its_own_dry_run(playbook):
     assert check({f"bcd_{playbook}_dry_run": True, "bcd_rollout_dry_run": False}, playbook) == []

@@ -176,7 +176,7 @@ def _start_successor(resources: Resources, api: str) -> subprocess.Popen[bytes] 
     if NOTIFY not in os.environ:
         return None
     names = (f"--{kind}-resource={name}" for kind, name in resources._asdict().items())
-    argv = (SCRIPT, "device-plugin", *names, *([f"--api={api}"] if api == DRA else ()))  # older programs lack --api
+    argv = (SCRIPT, "device-plugin", *names, f"--api={api}")
     try:
         # pylint: disable-next=ansible-bad-function
         return subprocess.Popen(argv, stdin=subprocess.PIPE, env={**os.environ, PREDECESSOR: str(os.getpid())})

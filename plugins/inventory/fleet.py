@@ -23,6 +23,7 @@ description:
   - A C(when) in a profile also sees labels that are discovered on the host, such as C(cpu.vendor) and C(gpu.count).
     A typed label wins over a discovered one. C(select) sees only typed labels.
   - A key of C(hosts) may be an Ansible host range, such as C(gpu-[01:04]). Its value holds ordinary host variables.
+  - A pool's C(policy) generates units. C(sharing.replicas) defaults to 10 for C(mps) and 4 for C(timeslice).
   - A pool's C(overrides) are merged over its units, and a host's C(bcd_converge_overrides) over the result.
   - The value of a setting or label may be a template, which is rendered with each host's variables. It cannot be a
     C(!vault) value, because settings appear in plans and reports.

@@ -11,7 +11,8 @@ import pytest
 
 from tests.compat.manuals import mentions, porting_guide, read_manual
 from tests.compat.marks import newest_release
-from tests.compat.surface import find_breaks, read_options, read_surface, subject_of
+from tests.compat.removed import REDIRECTED, REMOVED
+from tests.compat.surface import PLUGIN_TYPES, find_breaks, read_options, read_surface, subject_of
 from tests.compat.versions import extract_release
 from tests.source.variable_names import documented_names, warnings_about
 
@@ -32,6 +33,12 @@ def test_the_porting_guide_names_each_break_of_the_manual(release, released, wor
     guide = porting_guide(release.source)
     shown = [line for line in find_breaks(released, working) if mentions(manual, subject_of(line))]
     assert [line for line in shown if not mentions(guide, subject_of(line))] == []
+
+
+@newest_release
+def test_the_list_of_removed_plugins_is_complete(released, working):
+    gone = {(kind, name) for kind in (*PLUGIN_TYPES, "role") for name in released[kind] if name not in working[kind]}
+    assert gone - REDIRECTED == {(kind, name) for kind, names in REMOVED.items() for name in names}
 
 
 @newest_release

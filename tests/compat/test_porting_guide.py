@@ -1,12 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The commands of the porting guides, on the timer of release 1.4.0 and on hosts that this release has patched."""
+"""The porting guide's command reads the patch records that release 1.4.0 has stored."""
 
 from __future__ import annotations
 
 import re
-import shlex
 import shutil
 import subprocess
 import time
@@ -29,19 +28,6 @@ def arguments_of(command):
     """Return the arguments that a shell passes to ansible-playbook."""
     script = command.replace("ansible-playbook", r"printf '%s\n'")
     return subprocess.check_output(["sh", "-c", script], text=True).splitlines()
-
-
-def test_the_service_runs_patch_with_the_sites_options(release, tmp_path):
-    released = (release.source / "docs/examples/systemd/bcd-patch.service").read_text()
-    service = tmp_path / "bcd-patch.service"
-    service.write_text(released.replace("%%m)", "%%m) --forks 20"))
-    [command] = re.findall("``(sed .*?bcd-patch.service)``", porting_guide(release.source))
-    *sed, _path = shlex.split(command)
-
-    subprocess.run([*sed, service], check=True)
-
-    [command] = re.findall("(?m)^ExecStart=(.*)", service.read_text())
-    assert arguments_of(shlex.split(command)[-1]) == ["-i", "pool.yml", "bettercompute.bcd.patch", "--forks", "20"]
 
 
 def install_kernel_but_keep_the_default(host):

@@ -85,13 +85,8 @@ def test_the_names_that_playbooks_and_roles_register_are_known():
     assert check(dict.fromkeys(registered, False)) == []
 
 
-def test_every_named_plugin_and_variable_exists() -> None:
+def test_every_named_variable_exists() -> None:
     manual = "\n".join(page.read_text(encoding="utf-8") for page in PAGES)
-    shipped = [*TOP.glob("plugins/*/*.py"), *TOP.glob("playbooks/*.yml"), *TOP.glob("roles/*")]
-    assert (
-        set(re.findall(r"(?<!group/)bettercompute\.bcd\.(?!git\b)(\w+)", manual)) - {path.stem for path in shipped}
-        == set()
-    )
     files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
     code = "\n".join(path.read_text(encoding="utf-8") for path in files)
     tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}

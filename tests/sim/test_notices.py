@@ -175,7 +175,7 @@ def test_the_other_modules_and_task_keywords(tmp_path):
     }
     tasks = {
         "gpu": [
-            task("mig_layout", SETTINGS["mig-layout"]),
+            task("mig_layout", SETTINGS["mig-layout"], failed_when=False),
             task("gpu_reset", {"gpus": ["1"], "max_disruption": "none"}),
             task("cdi_holds", holds),
         ],

@@ -344,7 +344,7 @@ def test_converge_records_a_reboot_without_steps_and_one_that_was_not_enough(mak
     assert waiting(loaded) == {}
     assert record(misbooted)["boot_id"] != boot
 
-    played = hosts.play("converge", as_json=True)
+    played = hosts.play("converge", "-e", "bcd_converge_fail_on=failed", as_json=True)
     assert played.rc == 0, played.out + played.err
     assert "duplicate" not in played.err, played.out + played.err
     status = of_task(played, "Converge the host", "loaded-01")[-1]

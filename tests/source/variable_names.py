@@ -11,7 +11,7 @@ from tests.unit.roles.name_check import check
 
 NAME = r"\bbcd_[a-z0-9_]*[a-z0-9]\b"
 MANUAL = ("README.md", "docs/**/*", "roles/*/README.md", "roles/*/meta/*", "plugins/inventory/*.py")
-METRICS = ("plugins/module_utils/operations/metrics*.py", "plugins/module_utils/operations/metrics/*.py")
+METRICS = ("plugins/module_utils/*/metrics*.py", "plugins/module_utils/*/metrics/*.py")
 # Groups, and the results that the manual's examples register.
 NO_VARIABLE = re.compile(r"bcd_(?!pool_config$)(?:(?:pool|site|class|adopted)_\w+|mig_gate|info|cpu|sysctl|k8s_join)")
 

@@ -49,13 +49,14 @@ _raw:
 """
 
 import os
-import tempfile
+from pathlib import Path
 from typing import Any
 
 from ansible import constants
 from ansible.errors import AnsibleError
 from ansible.plugins.lookup import LookupBase
 
+from ..plugin_utils.files import PRIVATE, write_atomically
 from ..plugin_utils.transport.program import program
 
 
@@ -69,12 +70,5 @@ class LookupModule(LookupBase):
         built = program()
         path = os.path.join(constants.DEFAULT_LOCAL_TMP, built.name)
         if not os.path.exists(path):
-            _write_atomically(path, built.data)
+            write_atomically(Path(path), built.data, PRIVATE)
         return [{"path": path, "version": built.version, "sha256": built.sha256}]
-
-
-def _write_atomically(path: str, data: bytes) -> None:
-    handle, draft = tempfile.mkstemp(dir=os.path.dirname(path))
-    with os.fdopen(handle, "wb") as out:
-        out.write(data)
-    os.replace(draft, path)

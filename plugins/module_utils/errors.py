@@ -8,6 +8,8 @@ A message is written for the operator: it states the problem, the value and how 
 
 from __future__ import annotations
 
+FULL_STOPS = (".", "!", "?")
+
 
 class BcdError(Exception):
     """An expected error with a message for the operator. The subclass decides how a pass reacts.
@@ -87,18 +89,24 @@ class Unreadable(StepFailed):
 
 
 def sentence(text: str) -> str:
-    """End a text, such as a program's output, with a full stop unless it already has one."""
-    return text if text.endswith((".", "!", "?")) else f"{text}."
+    """End a text with a full stop, unless it is empty, has one, or ends in a program's indented output."""
+    return text if not text or text.endswith(FULL_STOPS) or _ends_in_output(text) else f"{text}."
 
 
 def join_texts(*texts: str) -> str:
-    """Join the texts that are not empty. A program's output has indented lines, and the next text begins a new one."""
-    joined = ""
-    for text in filter(None, texts):
-        if joined:
-            joined += "\n" if joined.rpartition("\n")[2].startswith(" ") else " "
-        joined += text
-    return joined
+    """Join the texts that are not empty. A semicolon follows a clause, and a new line a program's indented output."""
+    *others, last = [text for text in texts if text] or [""]
+    return "".join(text + _separator(text) for text in others) + last
+
+
+def _separator(text: str) -> str:
+    if _ends_in_output(text):
+        return "\n"
+    return " " if "\n" in text or text.endswith(FULL_STOPS) else "; "
+
+
+def _ends_in_output(text: str) -> bool:
+    return text.rpartition("\n")[2].startswith(" ")
 
 
 KEY_REJECTED = "Key was rejected by service"  # EKEYREJECTED, as modprobe and insmod print it

@@ -17,12 +17,12 @@ PRIVATE = 0o600
 PUBLIC = 0o644
 
 
-def write_atomically(path: Path, text: str, mode: int) -> None:
+def write_atomically(path: Path, content: str | bytes, mode: int) -> None:
     """Replace a file atomically. Raises OSError."""
     handle, new = tempfile.mkstemp(prefix=".bcd-", dir=path.parent)  # mkstemp's mode is PRIVATE
     try:
-        with os.fdopen(handle, "w", encoding="utf-8") as file:
-            file.write(text)
+        with os.fdopen(handle, "wb") as file:
+            file.write(content.encode() if isinstance(content, str) else content)
         if mode != PRIVATE:
             os.chmod(new, mode)
         os.replace(new, path)

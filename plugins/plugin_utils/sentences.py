@@ -5,17 +5,12 @@
 
 from __future__ import annotations
 
-from ..module_utils.errors import join_texts
+from ..module_utils.errors import join_texts, sentence
 
 
 def sentences(*messages: object) -> str:
-    """Join the messages that are not empty. Add the full stop that those of Ansible or of older hosts may lack."""
-    return join_texts(*(_with_full_stop(str(message).rstrip()) for message in messages))
-
-
-def _with_full_stop(text: str) -> str:
-    ends_in_output = text.rpartition("\n")[2].startswith(" ")
-    return text if not text or ends_in_output or text.endswith((".", "?", "!")) else f"{text}."
+    """Join the messages that are not empty. Add the full stop that those of Ansible or of a program may lack."""
+    return join_texts(*(sentence(str(message).rstrip()) for message in messages))
 
 
 def join_lines(*texts: str) -> str:

@@ -56,7 +56,7 @@ def test_people_get_the_cause_in_the_fatal_line_and_the_output_in_the_summary(ho
     summary = played.out.rpartition("TASK [Report the results]")[2]
     assert "\nFailed (1): build-01\n    Your patch tasks failed: Upgrade: exit status 100.\n        " in summary
     assert LOG in summary
-    assert "{ { 6 * 7 }} ?[2J" in " ".join(summary.split())
+    assert r"{ { 6 * 7 }} \x1b[2J" in " ".join(summary.split())
     assert len(summary) < 2000
     assert "hunter2" not in played.out + played.err
     assert [path for path, text in state_of(hosts.host("secret")).items() if "hunter2" in text] == ["/etc/motd"]

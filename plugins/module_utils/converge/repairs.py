@@ -18,6 +18,7 @@ from ..engine.host import Host
 from ..engine.state_format import AGENT as RECORD
 from ..engine.state_format import Fields, StateFile
 from ..errors import BcdError, NotKnownYet
+from ..formats.text import shorten
 
 AGENT = RECORD
 MAX_REPAIRS = 100
@@ -93,7 +94,7 @@ def record_pass(host: Host, section: str, state: str, message: str, repairs: Ite
     record = read_record(host)
     now = host.time()
     before = {key: value for key, value in (record["last"] or {}).items() if key != "at"}
-    outcome = {"state": state, "message": _truncate(message)} if state else None
+    outcome = {"state": state, "message": shorten(message, MAX_TEXT_LENGTH)} if state else None
     last = {"host": None, "devices": None, **before, "boot_id": host.boot_id(), section: outcome}
     first = 1 + max((repair["number"] for repair in record["repairs"]), default=record["told"])
     added = [_entry(repair, number, now) for number, repair in enumerate(repairs, first)]
@@ -104,7 +105,7 @@ def record_pass(host: Host, section: str, state: str, message: str, repairs: Ite
 
 
 def _entry(repair: Repair, number: int, time: int) -> Fields:
-    entry = {"number": number, "at": time, "unit": repair.unit, "action": _truncate(repair.action)}
+    entry = {"number": number, "at": time, "unit": repair.unit, "action": shorten(repair.action, MAX_TEXT_LENGTH)}
     if repair.kind:
         entry["kind"] = repair.kind
     return entry
@@ -128,7 +129,3 @@ def _outcomes(last: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 def _is_unconverged(outcome: Mapping[str, Any]) -> bool:
     return bool(outcome["state"] != "CONVERGED")
-
-
-def _truncate(text: str) -> str:
-    return text if len(text) <= MAX_TEXT_LENGTH else text[: MAX_TEXT_LENGTH - 4] + " ..."

@@ -70,16 +70,7 @@ def message_of(results: Iterable[UnitResult]) -> str:
     """Return every unconverged unit and its reasons, failures first. Equal reasons are merged."""
     ordered = sorted(results, key=lambda result: "reason" not in result)
     pairs = [(result["unit"], text) for result in ordered for text in unconverged_reasons(result)]
-    return join_messages(named(", ".join(units), text) for units, text in group_by_text(pairs))
-
-
-def join_messages(messages: Iterable[str]) -> str:
-    """Join messages. Some hold failures have no full stop."""
-    texts = list(messages)
-    for position, text in enumerate(texts[:-1]):
-        if not text.endswith(".") and "\n" not in text:
-            texts[position] = f"{text};"
-    return join_texts(*texts)
+    return join_texts(*(named(", ".join(units), text) for units, text in group_by_text(pairs)))
 
 
 def unconverged_reasons(result: UnitResult) -> list[str]:
@@ -151,7 +142,7 @@ def reboot_reasons(results: Iterable[UnitResult]) -> dict[str, str]:
     for result in results:
         messages = [wait["message"] for wait in result["pending"] if wait["reason"] == "RebootRequired"]
         if messages:
-            reasons[result["unit"]] = join_messages(dict.fromkeys(messages))
+            reasons[result["unit"]] = join_texts(*dict.fromkeys(messages))
     return reasons
 
 

@@ -22,6 +22,7 @@ from contextlib import contextmanager
 from typing import Any, NoReturn, TypeVar, cast
 
 from ..errors import SEEN_AS_ROOT, NotKnownYet, NotReady, StepFailed, Unreadable
+from ..formats.text import join_words
 from .host import QUERY_TIMEOUT, Host
 from .observations import Answer, Ask, File
 from .step import Effect, Step, command_line, strip_env
@@ -284,7 +285,7 @@ class PredictedHost(Host):
             for clause in prefix_clauses
         ]
         if clauses:
-            raise NotKnownYet(join_with_and(list(dict.fromkeys(clauses))))
+            raise NotKnownYet(join_words(dict.fromkeys(clauses)))
 
 
 class Unknown:
@@ -328,8 +329,3 @@ def _command_starts_with(line: str, declared: str) -> bool:
     """Return whether a command line, ignoring an `env` prefix, begins with the declared words."""
     plain = " ".join(strip_env(tuple(line.split()))) if line.startswith("env ") else line
     return plain == declared or plain.startswith(declared + " ")
-
-
-def join_with_and(words: list[str]) -> str:
-    """Join words as "a", "a and b" or "a, b and c"."""
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"

@@ -9,13 +9,12 @@ returned as a Refused value and not raised, so that they fail only their own uni
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any, Union
 
 from ..errors import Refused
-from ..formats.strict_json import duplicates, reject_constant, unique_keys
-from ..limits import limit_error, parse_int
+from ..formats.strict_json import duplicates, loads
+from ..limits import limit_error
 from .removals import WORDS, RemovalWord, removal_word
 from .settings import null_settings_error
 
@@ -42,9 +41,8 @@ def decode(unit: str, text: Any) -> Settings:
         return Refused(f"{unit}: The settings must be unparsed JSON text, not {type(text).__name__}.")
 
     try:
-        settings = json.loads(text, object_pairs_hook=unique_keys, parse_constant=reject_constant, parse_int=parse_int)
-        json.dumps(settings, ensure_ascii=False).encode("utf-8")
-    except (ValueError, RecursionError) as error:  # UnicodeEncodeError, for a lone surrogate, is a ValueError
+        settings = loads(text)
+    except ValueError as error:
         return Refused(f"{unit}: The settings are not a valid JSON object: {error}.")
     return _check_mapping(unit, settings)
 

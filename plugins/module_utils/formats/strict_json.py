@@ -11,19 +11,25 @@ from collections.abc import Sequence
 from typing import Any, NoReturn
 
 from ..limits import MAX_DEPTH, MAX_DIGITS, limit_error, parse_int
+from .text import printable, shorten
 
 MAX_EXCERPT = 80  # characters of untrusted text in a message
 
 
 def parse(data: bytes) -> Any:
+    """Return the value of a request or a signed body, which must be plain UTF-8. Raises ValueError as `loads` does."""
+    return loads(data.decode("utf-8"))
+
+
+def loads(document: str | bytes) -> Any:
     """Return the value of a JSON text. It is within the limits of limits.py, so it is safe to recurse over.
 
-    Raises ValueError, with a clause for a message, for a duplicate key, trailing data, NaN, a huge number, a lone
-    surrogate or nesting that is too deep.
+    Bytes may be in any encoding that `json` reads. Raises ValueError, with a clause for a message, for a duplicate
+    key, trailing data, NaN, a huge number, a lone surrogate or nesting that is too deep.
     """
     try:
         value = json.loads(
-            data.decode("utf-8"),
+            document,
             object_pairs_hook=unique_keys,
             parse_constant=reject_constant,
             parse_int=parse_int,
@@ -44,8 +50,7 @@ def parse(data: bytes) -> Any:
 
 def excerpt(text: str) -> str:
     """Return untrusted text shortened and made printable, for use in a message."""
-    plain = "".join(character if character.isprintable() else "?" for character in text[: MAX_EXCERPT + 1])
-    return plain if len(plain) <= MAX_EXCERPT else plain[:MAX_EXCERPT] + "..."
+    return shorten(printable(text[: MAX_EXCERPT + 1]), MAX_EXCERPT)
 
 
 def reject_constant(word: str) -> NoReturn:

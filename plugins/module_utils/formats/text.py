@@ -10,17 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import groupby
 from typing import Any, TypeVar
 
-# Control characters, the zero-width space and bidirectional controls.
-UNSAFE_CODES = (
-    *range(32),
-    *range(127, 160),
-    0x200B,
-    *range(0x200E, 0x2010),
-    *range(0x202A, 0x202F),
-    *range(0x2066, 0x206A),
-)
-ESCAPES = {code: f"\\x{code:02x}" if code < 256 else f"\\u{code:04x}" for code in UNSAFE_CODES}
-MULTILINE_ESCAPES = {code: text for code, text in ESCAPES.items() if chr(code) not in "\n\t"}
+from ..errors import sentence
 
 Line = TypeVar("Line")
 MAX_UNGROUPED = 2  # runs of up to this many similar lines are shown line by line
@@ -32,14 +22,45 @@ GPU_INDEX = re.compile(r"\bGPU (\d+)\b(?!:\w)")
 GPU_ID = re.compile(r"GPU-[0-9a-f-]{36}|\b[0-9A-Fa-f]{4,8}(?::[0-9A-Fa-f]{2}){2}\.\d")  # a UUID or a PCI address
 
 
+def printable(text: str, keep: str = "") -> str:
+    """Escape the characters that could control a terminal or hide text, as Python does, except those in `keep`."""
+
+    def escape(match: re.Match[str]) -> str:
+        character = match[0]
+        return character if character.isprintable() or character in keep else ascii(character)[1:-1]
+
+    return text if text.isprintable() else re.sub("[^ -~]", escape, text)
+
+
 def printable_line(text: Any) -> str:
     """Return the text on one line, with characters that could control a terminal escaped."""
-    return " ".join(str(text).split()).translate(ESCAPES)
+    return printable(" ".join(str(text).split()))
 
 
 def printable_text(text: str) -> str:
     """Escape characters that could control a terminal, but keep line breaks and tabs."""
-    return text.translate(MULTILINE_ESCAPES)
+    return printable(text, keep="\n\t")
+
+
+def is_utf8(text: str) -> bool:
+    """Return whether a file's text was valid UTF-8. `Host.read` keeps each other byte as a surrogate."""
+    return not re.search("[\udc80-\udcff]", text)
+
+
+def shorten(text: str, limit: int) -> str:
+    """Cut a text to `limit` characters, of which the last are then "..."."""
+    return text if len(text) <= limit else f"{text[: limit - 3]}..."
+
+
+def counted(count: int, noun: str) -> str:
+    """Return a number with its noun: "1 step", "2 steps"."""
+    return f"1 {noun}" if count == 1 else f"{count:,} {noun}s"
+
+
+def join_words(words: Iterable[str], conjunction: str = "and") -> str:
+    """Join one or more words as "a", "a and b" or "a, b and c"."""
+    *others, last = words
+    return f"{', '.join(others)} {conjunction} {last}" if others else last
 
 
 def join_first(items: Iterable[str], limit: int, separator: str = ", ", rest: str = " and {} more") -> str:
@@ -92,7 +113,7 @@ def join_reboot_reasons(messages: Sequence[str]) -> str:
 
 def join_within(messages: Sequence[str], limit: int = MESSAGE_BYTES, tail: str = " ...") -> str:
     """Join messages within `limit` bytes of UTF-8. A shortened one keeps its start, and ends with `tail`."""
-    messages = [*(text if text.endswith(".") else f"{text}." for text in messages[:-1]), *messages[-1:]]
+    messages = [*map(sentence, messages[:-1]), *messages[-1:]]
     whole = " ".join(messages)
     if len(_bytes(whole)) <= limit:
         return whole

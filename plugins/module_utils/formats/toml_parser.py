@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from ..errors import Refused
 from ..limits import MAX_DIGITS, NUMBER_BOUND, parse_int
+from .text import is_utf8
 
 BLANK = re.compile(r"[ \t]*")
 COMMENT = re.compile(r"#[^\x00-\x08\x0a-\x1f\x7f]*")
@@ -173,7 +174,7 @@ class _Reader:
             ):
                 words.append(self._string())
             else:
-                self._fail("expected a key")
+                self._fail("expected a key" if is_utf8(self.text[self.offset : self.offset + 1]) else "invalid UTF-8")
             self._skip(BLANK)
             if not self.text.startswith(".", self.offset):
                 return tuple(words)

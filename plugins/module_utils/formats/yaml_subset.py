@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, NoReturn
 
 from ..errors import Refused
 from ..limits import parse_int
+from .text import is_utf8
 
 DOUBLE = re.compile(r'"(?:[^"\\]|\\.)*"')
 SINGLE = re.compile(r"'(?:[^']|'')*'")
@@ -44,6 +45,15 @@ class Line(NamedTuple):
     text: str
 
 
+def parse_json_or_yaml(text: str, source: str) -> Any:
+    """Parse a file that may be either, with or without a byte order mark.
+
+    Raises ValueError or RecursionError for invalid JSON, and Refused for invalid YAML.
+    """
+    text = text.removeprefix("\ufeff")
+    return json.loads(text) if text.lstrip().startswith(("{", "[")) else parse(text, source)
+
+
 def parse(text: str, source: str) -> Any:
     """Return the value of a document. Raises Refused, naming the file `source` and the line, for anything else."""
     return _Reader(text, source).document()
@@ -65,7 +75,7 @@ class _Reader:
         self.index = 0
         self.lines: list[Line] = []
         started = False
-        for number, raw in enumerate(text.removeprefix("\ufeff").split("\n"), 1):
+        for number, raw in enumerate(text.split("\n"), 1):
             line = raw.rstrip(" \r")
             bare = line.lstrip(" ")
             is_start = line.startswith("---") and COMMENT.fullmatch(line, 3) and line.isprintable()
@@ -77,7 +87,7 @@ class _Reader:
             if bare and not bare.startswith("#"):
                 self.lines.append(Line(number, len(line) - len(bare), bare))
             if not (line.replace("\t", " ") if bare.startswith("#") else line).isprintable():
-                self._fail(number, "unexpected tab or control character")
+                self._fail(number, "unexpected tab or control character" if is_utf8(line) else "invalid UTF-8")
 
     def _fail(self, number: int, problem: str) -> NoReturn:
         """The problem must quote no value: it may be a password."""

@@ -18,7 +18,7 @@ from ...module_utils.engine.settings import WORDS
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.formats.redaction import redact
-from ...module_utils.formats.text import join_first
+from ...module_utils.formats.text import join_first, shorten
 
 WORD = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 CODE = "INVALID_INPUT"
@@ -111,7 +111,7 @@ def describe_value(value: Any) -> str:
         return f"a number of more than {len(str(MAX_NUMBER)) - 1} digits"
     if isinstance(value, (str, int, float)):
         text = repr(value) if isinstance(value, str) else str(value)
-        return text if len(text) <= MAX_VALUE_LENGTH else text[:MAX_VALUE_LENGTH] + "..."
+        return shorten(text, MAX_VALUE_LENGTH)
     if isinstance(value, Mapping):
         return WORDS[dict]
     if isinstance(value, list):

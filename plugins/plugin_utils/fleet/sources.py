@@ -97,12 +97,15 @@ def _has_marks(text: bytes) -> bool:
 
 
 def _why_unread(path: str) -> str:
-    from .document import MAX_BYTES, text_errors
+    from .document import MAX_BYTES, decode, text_errors
+    from .errors import InvalidInput
 
     if not has_fleet_name(path):
         return RENAME
     try:
-        errors = text_errors(_read(path, MAX_BYTES).decode(errors="replace"))
+        errors = text_errors(decode(_read(path, MAX_BYTES)))
+    except InvalidInput as error:
+        errors = list(error.errors)
     except OSError as error:
         return f"{error.strerror}."
     return next((error.text for error in errors if error.path == "$"), ENABLE)

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.converge.summary import CONVERGED, FAILED, PROGRESSING, join_messages, message_of
+from ...module_utils.converge.summary import CONVERGED, FAILED, PROGRESSING, message_of
+from ...module_utils.errors import join_texts
 from ..ansible_internals.values import warning_text
 from .document import NodeSpec
 
@@ -103,7 +104,7 @@ def summarize(status: Status) -> Status:
     observed = None
     if generations and None not in generations:
         observed = min(generations)
-    message = join_messages(dict.fromkeys(section["message"] for section in sections if section["message"]))
+    message = join_texts(*dict.fromkeys(section["message"] for section in sections if section["message"]))
     reason = next((section["reason"] for section in sections if "reason" in section), None)
     if status["error"]:
         reason = status["error"]["reason"]

@@ -59,6 +59,7 @@ from ...module_utils.converge import summary
 from ...module_utils.converge.summary import describe_releases, describe_removals, removal_label
 from ...module_utils.engine.codes import REMOVED, REMOVING, UnitState
 from ...module_utils.engine.results import UnitResult, WaitEntry
+from ...module_utils.errors import join_texts
 from ...module_utils.operations.diagnostics.owners import is_sick
 from ...module_utils.operations.diagnostics.text import is_overdue
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
@@ -143,7 +144,7 @@ def _with_rollout(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, 
     rollout = rollout_of(result)
     if rollout is None:
         return host
-    message = summary.join_messages(filter(None, (rollout["message"], host["message"])))
+    message = join_texts(rollout["message"], host["message"])
     return {**host, "state": state_with_rollout(host["state"], rollout), "message": message, "rollout": rollout}
 
 
@@ -240,7 +241,7 @@ def _section_verdict(host: Mapping[str, Any], fail_on: str) -> str:
     failing = [unit for unit in units if summary.fails([unit], fail_on)]
     if not failing:
         return ""
-    return summary.join_messages([summary.message_of(failing), *describe_removals(units)])
+    return join_texts(summary.message_of(failing), *describe_removals(units))
 
 
 def _host_from_plan(result: Mapping[str, Any], devices: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -327,7 +328,7 @@ def _with_devices(host: dict[str, Any], result: Mapping[str, Any]) -> dict[str, 
     return {
         **host,
         "state": _state_with_devices(host["state"], unit["state"]),
-        "message": summary.join_messages(filter(None, messages)),
+        "message": join_texts(*messages),
         **_unit_lists(units),
         "conditions": [*host["conditions"], *unit["conditions"]],
         "units": units,

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...module_utils.converge.summary import join_messages
 from ...module_utils.engine.codes import FailureReason
 from ...module_utils.engine.unit_names import MIG_LAYOUT
+from ...module_utils.errors import join_texts
 from ...module_utils.holds.assignment import UNIT
 from ...module_utils.operations.diagnostics.owners import HEALTHY, SICK, UNKNOWN, tenant_errors, with_owners
 from ...module_utils.operations.diagnostics.text import summarize_facts, summary_errors
@@ -196,7 +196,7 @@ def as_unit(result: Mapping[str, Any]) -> dict[str, Any]:
     """
     messages = [f"{each['allocation_id']}: {each['message']}" for each in failures(result)]
     if messages and not result.get("reason"):
-        return {**result, "reason": ASSIGNMENT_FAILED, "retryable": False, "msg": join_messages(messages)}
+        return {**result, "reason": ASSIGNMENT_FAILED, "retryable": False, "msg": join_texts(*messages)}
     if "msg" in result or not result.get("reason"):
         return dict(result)
     section = result.get("section")

@@ -12,6 +12,7 @@ from ...module_utils.converge.summary import removal_label
 from ...module_utils.engine.codes import Reason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import ORDER
+from ...module_utils.formats.text import counted
 from ...module_utils.operations.diagnostics.owners import is_sick
 from .document import is_failing
 from .messages import describe_host, reasons
@@ -97,10 +98,3 @@ def unit_summary(unit: UnitResult) -> str:
     if remaining:
         words.insert(len(words) if "reason" in unit else 0, counted(remaining, "step"))
     return ", ".join(filter(None, (removal_label(unit), *words))) or state_name(str(unit["state"]))
-
-
-def counted(count: int, noun: str) -> str:
-    """Return a number with its noun: "1 step", "2 steps"."""
-    if count == 1:
-        return f"1 {noun}"
-    return f"{count:,} {noun}s"

@@ -11,12 +11,13 @@ from typing import Any, NamedTuple
 from markupsafe import Markup
 
 from ...module_utils.engine.unit_names import ORDER
+from ...module_utils.formats.text import counted
 from ...module_utils.holds.assignment import UNIT
 from ...module_utils.operations.diagnostics.owners import is_sick
 from ...module_utils.operations.diagnostics.text import is_overdue
 from .document import PLACE_KEYS, removals_of
 from .messages import CATEGORY_TITLES, unit_categories
-from .page_labels import MARKS, UNIT_MARKS, counted, host_state, unit_position, unit_state, unit_summary
+from .page_labels import MARKS, UNIT_MARKS, host_state, unit_position, unit_state, unit_summary
 from .page_units import UnitEntries
 from .templating import render
 

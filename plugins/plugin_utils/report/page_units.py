@@ -18,8 +18,9 @@ from ...module_utils.converge.summary import removal_label
 from ...module_utils.engine.codes import Reason
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import unnamed
+from ...module_utils.formats.text import counted
 from .messages import collapse_steps, has_only_host_wide, host_wide_reasons, mask_host_name, reasons
-from .page_labels import counted, unit_position, unit_state, unit_summary
+from .page_labels import unit_position, unit_state, unit_summary
 from .templating import render
 
 MAX_DIFF_LINES = 1000  # comparing takes quadratic time

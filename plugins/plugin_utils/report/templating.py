@@ -15,14 +15,10 @@ from jinja2.ext import Extension
 from jinja2.lexer import TOKEN_DATA, Token, TokenStream
 from markupsafe import Markup, escape
 
-from .page_labels import MARKS, counted, host_label, host_state, state_label, unit_state
+from ...module_utils.formats.text import counted, printable_text
+from .page_labels import MARKS, host_label, host_state, state_label, unit_state
 
 MAX_TEXT_LENGTH = 4000  # characters
-# Control characters, surrogates, zero-width characters and direction marks.
-INVISIBLE = re.compile(
-    "[\\x00-\\x08\\x0b-\\x1f\\x7f-\\x9f\\xad\\u061c\\u180e\\u200b-\\u200f\\u202a-\\u202e\\u2060-\\u206f\\ufeff\\ufff9-\\ufffb"
-    "\\ud800-\\udfff\\U000e0000-\\U000e007f]"
-)
 
 
 class JoinLines(Extension):
@@ -41,7 +37,7 @@ def render(template: str, /, **variables: Any) -> Markup:
 
 def escape_whole(text: str) -> Markup:
     """Escape a text of any length, and show invisible characters by their code points."""
-    return escape(INVISIBLE.sub(lambda match: f"\\u{ord(match[0]):04x}", text))
+    return escape(printable_text(text))
 
 
 def _finalize(value: Any) -> Markup:

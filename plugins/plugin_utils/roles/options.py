@@ -12,6 +12,7 @@ from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.formats.coercion import to_list
+from ...module_utils.formats.text import join_words
 from ...module_utils.units.normalize import normalize_unit_name
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
 from .tags import Selection, selection
@@ -79,7 +80,7 @@ def read_choice(variables: Variables, name: str, choices: Sequence[str], default
     """Return a variable that has one of a few values. Raises InvalidVariable."""
     value = variables.get(name)
     if value is not UNSET and value not in choices:
-        raise InvalidVariable(f"Invalid {name} {value}: use {', '.join(choices[:-1])} or {choices[-1]}.")
+        raise InvalidVariable(f"Invalid {name} {value}: use {join_words(choices, 'or')}.")
     return default if value is UNSET else str(value)
 
 

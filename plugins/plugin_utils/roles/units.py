@@ -14,6 +14,7 @@ from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
+from ...module_utils.formats.text import shorten
 from ...module_utils.units.normalize import merge_units, normalize_units
 from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
@@ -224,4 +225,4 @@ def _is_wire_entry(entry: Any) -> bool:
 
 def _excerpt(value: Any) -> str:
     text = json.dumps(value, default=str, skipkeys=True)
-    return text if len(text) <= 60 else f"{text[:57]}..."
+    return shorten(text, 60)

@@ -16,14 +16,13 @@ from ...module_utils.engine import unit_names
 from ...module_utils.engine.codes import NEXT_BOOT_BROKEN, Removal
 from ...module_utils.engine.results import UnitResult, WaitEntry
 from ...module_utils.engine.unit_names import MIG_LAYOUT
-from ...module_utils.formats.text import join_first
+from ...module_utils.formats.text import counted, join_first
 from ...module_utils.holds.assignment import UNIT as DEVICES
 from ...module_utils.system.maintenance.rollout_status import state_with_rollout
 from ..next_command import complete_job_commands
 from ..report.document import normalize_unit
 from ..report.host_facts import after_release, as_unit, devices_of, is_devices_result, is_events_result, rollout_of
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
-from ..report.page_labels import counted
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
 from .changes import describe_unlisted

@@ -9,17 +9,17 @@ direction mark could reverse the rest of the line.
 
 from __future__ import annotations
 
+import re
 import unicodedata
 
-REPLACEMENT = "?"  # for a control character
+from ...module_utils.formats.text import printable
+
 MAX_CHARACTERS_PER_COLUMN = 4  # bounds stacked combining marks, which take bytes but no columns
 
 
 def sanitize(text: str) -> str:
-    """Replace line breaks and tabs with spaces, and other control characters with question marks."""
-    if text.isascii() and text.isprintable():
-        return text
-    return "".join(map(_sanitize_character, text))
+    """Replace line breaks and tabs with spaces, and escape other control characters."""
+    return printable(re.sub(r"\s", " ", text))
 
 
 def display_width(text: str) -> int:
@@ -45,13 +45,6 @@ def truncate(text: str, width: int) -> str:
 def pad(text: str, width: int) -> str:
     """Pad sanitized text with spaces to `width` columns."""
     return text + " " * (width - display_width(text))
-
-
-def _sanitize_character(character: str) -> str:
-    kind = unicodedata.category(character)[0]
-    if kind == "Z" or character in "\t\n\r\v\f\x85":
-        return " "
-    return REPLACEMENT if kind == "C" else character
 
 
 def _character_width(character: str) -> int:

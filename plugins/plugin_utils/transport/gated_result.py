@@ -19,6 +19,7 @@ from ...module_utils.converge.success import is_tolerated, judges_waits
 from ...module_utils.engine.outcome import Outcome, Pending
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, named
+from ...module_utils.errors import join_texts
 from ..roles.passes import STATUS, failed, status_of
 
 
@@ -46,7 +47,7 @@ def with_wait(result: dict[str, Any], wait: Pending, blocked_by: Mapping[str, An
     result["blocked_by"] = blocked_by
     if fails:
         messages = (result.get("msg"), named(MIG_LAYOUT, wait.message))
-        return failed(result, summary.join_messages(filter(None, messages)))
+        return failed(result, join_texts(*messages))
     if STATUS in (facts := result.get("ansible_facts", {})):
         result["ansible_facts"] = {**facts, STATUS: {**facts[STATUS], **status_of(result)}}
     return result

@@ -131,7 +131,7 @@ def test_a_huge_numeric_key_is_refused() -> None:
 def test_a_path_and_a_value_are_one_short_line() -> None:
     assert validate_fleet({"version": 1, "it's \\": 1})[0].path == "$['it\\'s \\\\']"
     [line] = check_fleet(changed(WHOLE, "pools.0.site", "x" * 10000))
-    assert f"Invalid name '{'x' * 79}...: use up to" in line
+    assert f"Invalid name '{'x' * 76}...: use up to" in line
 
 
 def test_lists_and_mappings_have_the_same_depth_limit() -> None:

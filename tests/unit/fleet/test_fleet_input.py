@@ -239,11 +239,6 @@ def test_a_large_file_is_refused_unread(tmp_path, capsys):
     assert "larger than 32 MiB" in refusal(tmp_path / "fleet.yml", capsys)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_supported_encodings_are_read(encoding):
-    assert decode("site: Zürich\r\n".encode(encoding)) == "site: Zürich\r\n"
-
-
 def test_another_encoding_is_refused_with_its_line():
     with pytest.raises(InvalidInput, match="Line 2 is not valid UTF-8"):
         decode("version: 1\n# Zürich\n".encode("cp1252"))

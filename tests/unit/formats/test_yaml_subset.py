@@ -44,7 +44,7 @@ def test_a_captured_cdi_spec_is_parsed() -> None:
         ("a: \"x: \\u00e9\"\nb: 'it''s'\nc: []\nd: {}", {"a": "x: é", "b": "it's", "c": [], "d": {}}),
         ("a:\nb: true\nc: null\n", {"a": None, "b": True, "c": None}),
         ("'a b': 0.5.0", {"a b": "0.5.0"}),
-        ("\ufeff--- # c\r\n#\tc\r\na: # c: d\r\n- x # c: d\r\n- 'y # z' # c\r\n", {"a": ["x", "y # z"]}),
+        ("--- # c\r\n#\tc\r\na: # c: d\r\n- x # c: d\r\n- 'y # z' # c\r\n", {"a": ["x", "y # z"]}),
         ("a: {b: [1, 'x, y', https://h:1/], c: {}} # c", {"a": {"b": [1, "x, y", "https://h:1/"], "c": {}}}),
         ("# said\na: x::y#z\n", {"a": "x::y#z"}),
     ],

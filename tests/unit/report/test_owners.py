@@ -177,7 +177,7 @@ def test_gpus_on_vfio_pci_are_listed_with_their_guests(monkeypatch, taken):
     for document in documents():
         assert [gpu["pci"][4:].lower() for gpu in document["hosts"]["a"]["unlisted_gpus"]] == addresses
         assert free_parts(document) == [1, 0, 0][taken - 1 : taken + 1]
-        assert "VM &lt;b&gt;\\u001b[2J" in render_page(document)
+        assert "VM &lt;b&gt;\\x1b[2J" in render_page(document)
 
 
 def test_a_sick_gpu_is_not_free_and_its_host_is_not_green(host):

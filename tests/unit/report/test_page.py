@@ -291,13 +291,16 @@ def printed(value: Any, template: str = "{{ value }}") -> str:
 
 
 def test_direction_marks_are_made_visible() -> None:
-    assert printed("a\u202eb\x1b") == "a\\u202eb\\u001b"
+    assert printed("a\u202eb\x1b") == "a\\u202eb\\x1b"
 
 
-@pytest.mark.parametrize("unseen", ["\u200f", "\u200e", "\u061c", "\u200b", "\u2066", "\ufeff", "\xad", "\ud800", "\r"])
-def test_invisible_characters_are_made_visible(unseen: str) -> None:
+@pytest.mark.parametrize(
+    "code", [r"\u200f", r"\u200e", r"\u061c", r"\u200b", r"\u2066", r"\ufeff", r"\xad", r"\ud800", r"\r"]
+)
+def test_invisible_characters_are_made_visible(code: str) -> None:
+    unseen = code.encode().decode("unicode_escape")
     shown = printed(f"node-1{unseen}\n\tnode-2")
-    assert shown == f"node-1\\u{ord(unseen):04x}\n\tnode-2"
+    assert shown == f"node-1{code}\n\tnode-2"
     assert shown.encode()
 
 

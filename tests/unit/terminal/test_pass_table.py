@@ -337,10 +337,10 @@ def test_names_and_messages_cannot_control_the_terminal() -> None:
     lines = report.lines()
     assert all(line.isprintable() for line in lines)
     assert lines[4:] == [
-        "a?[2J: sysctl: no?]0;owned?",
-        "    ?txet. A retry may help.",
-        "b: unreachable: ?31mred",
-        "c: note: cpu: x?[1Ay",
+        r"a\x1b[2J: sysctl: no\x1b]0;owned\x07",
+        r"    \u202etxet. A retry may help.",
+        r"b: unreachable: \x9b31mred",
+        r"c: note: cpu: x\x1b[1Ay",
     ]
 
 

@@ -157,7 +157,7 @@ def test_hostile_names_neither_control_the_terminal_nor_displace_others() -> Non
     run.note(bad, "\x1b[1A" + "y" * 500 + " done")
     line = run.line(1, 120, SLOW)
     assert line.isprintable()
-    assert line.startswith("Task ?[31m of many lines: 0 of 2 hosts, running ?]0;owned??[2Jxxx")
+    assert line.startswith(r"Task \x1b[31m of many lines: 0 of 2 hosts, running \x1b]0;owned\x07\x1b[2Jxxx")
     assert display_width(line) <= 120
 
 

@@ -23,13 +23,13 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.text im
     ("text", "shown"),
     [
         ("node-1.example.com", "node-1.example.com"),
-        ("\x1b[2Jgone", "?[2Jgone"),
-        ("\x1b]0;title\x07x", "?]0;title?x"),
-        ("\x9b31mred", "?31mred"),  # CSI as one byte of C1
+        ("\x1b[2Jgone", r"\x1b[2Jgone"),
+        ("\x1b]0;title\x07x", r"\x1b]0;title\x07x"),
+        ("\x9b31mred", r"\x9b31mred"),  # CSI as one byte of C1
         ("a\r\nb\tc", "a  b c"),
-        ("abc\u202egnp", "abc?gnp"),  # the right-to-left override
-        ("a\u200bb\ufeffc", "a?b?c"),
-        ("byte \udcff", "byte ?"),  # of a name that is no UTF-8
+        ("abc\u202egnp", r"abc\u202egnp"),  # the right-to-left override
+        ("a\u200bb\ufeffc", r"a\u200bb\ufeffc"),
+        ("byte \udcff", r"byte \udcff"),  # of a name that is no UTF-8
         ("knoten-ü 节点 🖥", "knoten-ü 节点 🖥"),
     ],
 )

@@ -20,7 +20,7 @@ from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, StateFile
 from ...engine.unit_names import GPU_SHARING
-from ...errors import BcdError, NotKnownYet, Refused, StepFailed
+from ...errors import BcdError, NotKnownYet, Refused, StepFailed, join_texts
 from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
 from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES, Section
@@ -461,7 +461,7 @@ def _message(finished: HoldsRun) -> str:
     left = [step.action for step in finished.outcome.steps if not step.done]
     if left and not texts:
         texts = [summary.describe_steps_left(left)]
-    return summary.join_messages(dict.fromkeys(texts))
+    return join_texts(*dict.fromkeys(texts))
 
 
 def _observe(host: Host, generation: int | None, state: str) -> int | None:

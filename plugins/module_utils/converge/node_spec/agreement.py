@@ -13,6 +13,7 @@ from typing import Any
 
 from ...errors import Refused
 from ...formats import canonical_json
+from ...formats.text import shorten
 from ...units.normalize import normalize_settings
 
 ADVICE = "Omit the options, or sign a spec that matches them."
@@ -99,23 +100,20 @@ def _check_equal(unit: str, given: Mapping[str, Any], signed: Mapping[str, Any])
 def describe_difference(given: Mapping[str, Any], signed: Mapping[str, Any]) -> str:
     """Describe the first setting that differs, as the start of a sentence."""
     for name in sorted({*map(str, given), *signed}):
+        shown = shorten(name, MAX_VALUE_CHARACTERS)
         if name not in given:
-            return f"{_truncate(name)} is missing from the options but {_short_repr(signed[name])} in the signed spec"
+            return f"{shown} is missing from the options but {_short_repr(signed[name])} in the signed spec"
         if name not in signed:
-            return f"{_truncate(name)} is {_short_repr(given[name])} in the options but missing from the signed spec"
+            return f"{shown} is {_short_repr(given[name])} in the options but missing from the signed spec"
         if _canonical(given[name]) != _canonical(signed[name]):
             in_options = _short_repr(given[name])
             in_spec = _short_repr(signed[name])
-            return f"{_truncate(name)} is {in_options} in the options but {in_spec} in the signed spec"
+            return f"{shown} is {in_options} in the options but {in_spec} in the signed spec"
     return "The options differ from the signed spec"
 
 
 def _short_repr(value: Any) -> str:
-    return _truncate(repr(value))
-
-
-def _truncate(text: str) -> str:
-    return text if len(text) <= MAX_VALUE_CHARACTERS else f"{text[:MAX_VALUE_CHARACTERS]}..."
+    return shorten(repr(value), MAX_VALUE_CHARACTERS)
 
 
 def without_nulls(value: Any) -> Any:
@@ -130,4 +128,5 @@ def _canonical(value: Any) -> str:
     try:
         return canonical_json.canonical(value)
     except ValueError as error:
-        raise Refused(f"The options contain a value that a signed spec cannot hold: {_truncate(str(error))}.") from None
+        cause = shorten(str(error), MAX_VALUE_CHARACTERS)
+        raise Refused(f"The options contain a value that a signed spec cannot hold: {cause}.") from None

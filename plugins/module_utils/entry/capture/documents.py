@@ -122,18 +122,12 @@ TOOLKIT = {  # all of nvidia-ctk's inputs, because the CDI spec is stale when th
 TOML_FIELDS = {**foreign.CONTAINERD, **foreign.CRIO, **TOOLKIT}
 
 
-def _parse(text: str) -> Any:
-    if text.lstrip("\ufeff \t\n").startswith(("{", "[")):
-        return json.loads(text.removeprefix("\ufeff"))
-    return yaml_subset.parse(text, "")
-
-
 def with_fields(fields: Fields) -> Callable[[str, Placeholders], str]:
     """Return the function that reduces JSON or YAML to these fields, as JSON. Invalid text stays invalid."""
 
     def reduce(text: str, _hidden: Placeholders) -> str:
         try:
-            return json.dumps(select(_parse(text), fields))
+            return json.dumps(select(yaml_subset.parse_json_or_yaml(text, ""), fields))
         except INVALID:
             return MASK
 
@@ -181,7 +175,7 @@ def cdi_spec(text: str, hidden: Placeholders) -> str:
     edits["hooks"] = {**whole("hookName path args timeout"), "env": variables}
     layer = {"containerEdits": edits, "annotations": {"*": hidden.hide}}
     with suppress(*INVALID, AttributeError):
-        spec = _parse(text)
+        spec = yaml_subset.parse_json_or_yaml(text, "")
         if spec.get("kind") != VENDOR_KIND:
             return json.dumps(select(spec, whole("cdiVersion kind")))
         return render_like(text, select(spec, {**foreign.CDI, **layer, "devices": {"name": True, **layer}}))

@@ -29,6 +29,7 @@ from ...engine.results import UnitResult
 from ...engine.root_config import read_host_config
 from ...engine.unit_names import K8S_JOIN
 from ...errors import BcdError, Refused, RefusedByConfig, StepFailed
+from ...formats.text import printable
 from ...installation import CONFIG, GROUP, PROTOCOL, VERSION
 from ...nvidia.claims import read_holds
 from ...operations.diagnostics.doctor.run import doctor_result
@@ -273,10 +274,9 @@ def _encode(result: dict[str, Any]) -> bytes:
 
 
 def log(line: str) -> None:
-    """Write one line to the journal, with unprintable characters replaced."""
-    plain = "".join(character if character.isprintable() else "?" for character in line)
+    """Write one line to the journal, with unprintable characters escaped."""
     with suppress(OSError):  # respond even if the journal is unavailable
-        os.write(2, f"{plain}\n".encode("utf-8", "replace"))
+        os.write(2, f"{printable(line)}\n".encode())
 
 
 def _describe_request(parsed: request.Request | None) -> str:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...engine.step import run
+from ...formats.text import counted
 from ...system.maintenance.updates import CONFLICT, Change, LeftOut, Updates
 from ...system.packages.apt import CONFIGURE
 from ...system.packages.inventory import installed_by_architecture
@@ -110,7 +111,7 @@ def _describe(changes: list[Change]) -> str:
     if not changes:
         return "No package needs an update"
     count = sum(bool(change["new"]) for change in changes)
-    summary = f"Updated or installed {count} {'package' if count == 1 else 'packages'}"
+    summary = f"Updated or installed {counted(count, 'package')}"
     if removed := dict.fromkeys(change["name"] for change in changes if not change["new"]):
         summary += f", and removed {', '.join(removed)}"
     return summary

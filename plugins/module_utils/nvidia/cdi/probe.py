@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...errors import Refused, Unreadable
-from ...formats.yaml_subset import parse
+from ...formats.yaml_subset import parse_json_or_yaml
 from ..device_nodes import parse_majors
 from ..driver import driver_gpus
 from .spec import VENDOR_KIND, DeviceNumbers, device_names, host_paths
@@ -62,13 +62,10 @@ def _vendor_spec(path: str, text: str, prepare: Callable[[Any], Any] | None) -> 
 
 
 def _parse_spec(path: str, text: str) -> Any:
-    if path.endswith(".json") or text.lstrip().startswith("{"):  # JSON is valid YAML
-        try:
-            return json.loads(text)
-        except (ValueError, RecursionError) as error:
-            raise Refused(f"{path}: {error}") from None
-
-    return parse(text, path)
+    try:
+        return json.loads(text) if path.endswith(".json") else parse_json_or_yaml(text, path)
+    except (ValueError, RecursionError) as error:
+        raise Refused(f"{path}: {error}") from None
 
 
 def broken_spec_files(host: Host, known: tuple[VendorSpec, ...]) -> tuple[tuple[str, str], ...]:

@@ -10,6 +10,7 @@ import re
 from ...engine.host import Host
 from ...engine.observations import Answer
 from ...errors import SEEN_AS_ROOT, NotKnownYet, NotReady, StepFailed, Unreadable
+from ...formats.text import shorten
 from ..driver import library_version, loaded_driver
 
 LIBRARY = re.compile(r"^NVML library version: (\S+)$", re.MULTILINE)
@@ -62,8 +63,7 @@ def reports_lost_gpu(answer: Answer) -> bool:
 
 def quoted(text: str) -> str:
     """Quote nvidia-smi's output for a message, on one line and truncated."""
-    one_line = " ".join(text.split())
-    return repr(one_line if len(one_line) <= 300 else one_line[:300] + "...")
+    return repr(shorten(" ".join(text.split()), 300))
 
 
 def checked_output(host: Host, answer: Answer, arguments: tuple[str, ...], silent: bool) -> str:

@@ -20,7 +20,7 @@ from ...converge.summary import describe_agent_action, describe_releases, with_r
 from ...engine import unit_names
 from ...engine.results import UnitResult
 from ...engine.state_format import is_unix_time
-from ...formats.text import join_first, printable_line
+from ...formats.text import counted, join_first, printable_line
 from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import mig_atom
 from ...system.maintenance.rollout_status import rollout_label
@@ -81,13 +81,9 @@ def format_doctor(result: Result) -> list[str]:
         for line in wrapped(f"{finding['level']:8} {finding['check']:{width}}  ", finding["message"])
     ]
     levels = [finding["level"] for finding in findings]
-    totals = f"{_count_level(levels, 'failure')}, {_count_level(levels, 'warning')}, {levels.count('ok')} ok"
+    failures, warnings = (counted(levels.count(level), level) for level in ("failure", "warning"))
+    totals = f"{failures}, {warnings}, {levels.count('ok')} ok"
     return [*lines, f"{result['state']}: {totals}"]
-
-
-def _count_level(levels: list[str], level: str) -> str:
-    count = levels.count(level)
-    return f"1 {level}" if count == 1 else f"{count} {level}s"
 
 
 def with_conditions(state: str, conditions: Iterable[Mapping[str, Any]]) -> str:

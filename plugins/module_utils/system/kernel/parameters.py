@@ -12,6 +12,7 @@ from typing import NamedTuple
 from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...errors import NotKnownYet, Unreadable
+from ...formats.text import shorten
 
 PROC_SYS = "/proc/sys"
 NAME = re.compile(r"[A-Za-z0-9_-]+(?:[./][A-Za-z0-9_-]+)+")
@@ -74,7 +75,7 @@ def collapse_whitespace(value: str) -> str:
 
 def shortened(value: str) -> str:
     """Truncate a value for a message."""
-    return value if len(value) <= 80 else value[:77] + "..."
+    return shorten(value, 80)
 
 
 def same_value(wanted: str, actual: str) -> bool:

@@ -17,6 +17,7 @@ from ...engine.observations import Answer
 from ...engine.polling import poll
 from ...engine.step import Effect, Step, run
 from ...errors import Denied, StepFailed, sentence
+from ...formats.text import counted
 from . import api, probe
 from .kubelet import override_hint
 from .model import Joined, Node
@@ -102,20 +103,16 @@ def drain_step(
     error is a clause that names the protected pods.
     """
     spared = sum(map(is_spared, pods))
-    waits = f", waits for {_count(spared, 'job')}" if spared else ""
+    waits = f", waits for {counted(spared, 'job')}" if spared else ""
     return run(
         ("DRAIN", joined.node),
-        f"Drain node {joined.node} (evicts {_count(len(pods) - spared, 'pod')}{waits})",
+        f"Drain node {joined.node} (evicts {counted(len(pods) - spared, 'pod')}{waits})",
         timeout=float(timeout),
         disruption="service",
         tries=tries,
         barrier=True,
         effects=(Effect("answers", f"GET {pods_address(joined.server, joined.node)}", '{"items": []}'),),
     )._replace(call=partial(_drain, joined, timeout, error, is_spared, protected_first), targets=uids(pods))
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def _drain(

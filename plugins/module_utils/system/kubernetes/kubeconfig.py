@@ -14,7 +14,8 @@ from hashlib import sha256
 from typing import Any, NamedTuple
 
 from ...errors import Refused
-from ...formats.yaml_subset import parse
+from ...formats.text import is_utf8
+from ...formats.yaml_subset import parse_json_or_yaml
 
 FIX = "Correct the file or restore it from a backup."
 CLUSTER_INFO = ("server", "tls-server-name", "certificate-authority-data", "proxy-url")  # for a credential plugin
@@ -128,12 +129,13 @@ def _plugin(user: dict[str, Any], cluster: dict[str, Any], path: str) -> Credent
 
 
 def _load(text: str, path: str) -> dict[str, Any]:
-    text = text.removeprefix("\ufeff")
     try:
-        config = json.loads(text) if text.lstrip().startswith("{") else parse(text, path)
+        config = parse_json_or_yaml(text, path)
     except (ValueError, RecursionError):
         raise ValueError("is not valid JSON") from None
     except Refused as error:
+        if not is_utf8(text):
+            raise ValueError("is not valid UTF-8") from None
         line = error.message.removeprefix(f"{path} ").partition(": ")[0]
         raise ValueError(
             f"{line} is invalid or unsupported YAML (anchors, tags and multi-line values are not supported)"

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from ...engine.plan import History
 from ...errors import StepFailed
+from ...formats.text import join_words
 from ..distribution import Distribution
 
 DPKG_JOURNAL = "/var/lib/dpkg/updates"  # unmerged updates of a running or interrupted dpkg
@@ -296,5 +297,4 @@ def name_equals_version(wanted: Wanted) -> str:
 
 def describe_packages(wanted: Iterable[Wanted]) -> str:
     """Format packages for a message: "nvidia-open 580.95.05-1 and dkms"."""
-    words = [f"{name} {version}".strip() for name, version in wanted]
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
+    return join_words(f"{name} {version}".strip() for name, version in wanted)

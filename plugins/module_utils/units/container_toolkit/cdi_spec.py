@@ -22,6 +22,7 @@ from ...engine.state_format import STATE, Fields, StateFile
 from ...engine.step import remove, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
 from ...errors import NotReady, StepFailed
+from ...formats.text import counted
 from ...nvidia.cdi import spec as cdi
 from ...nvidia.cdi import validation
 from ...nvidia.cdi.probe import VendorSpec, describe_duplicates
@@ -354,9 +355,7 @@ def _never_usable(observed: SpecState) -> set[str]:
 def _device_count(spec: validation.Spec) -> str:
     """Return the number of devices in the spec for a message, counting each once."""
     count = sum(name.startswith(("GPU-", "MIG-")) for name in cdi.device_names(spec))
-    if count == 1:
-        return "1 device"
-    return f"{count} devices"
+    return counted(count, "device")
 
 
 def _plan_other_spec(builder: PlanBuilder, observed: SpecState, other: SpecFile, spec: Any, is_first: bool) -> None:

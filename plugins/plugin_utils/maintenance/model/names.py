@@ -18,11 +18,6 @@ def first_names(names: Sequence[str]) -> str:
     return join_first(names, MAX_HOSTS, rest=", ...")
 
 
-def number_of_hosts(number: int) -> str:
-    """Return "1 host", "2 hosts" and so on."""
-    return "1 host" if number == 1 else f"{number} hosts"
-
-
 def pool_label(pool: str) -> str:
     """Name a pool in a message. Hosts without bcd_pool count as one default pool."""
     return f"pool {pool}" if pool else "the default pool"

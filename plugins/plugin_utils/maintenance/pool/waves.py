@@ -9,10 +9,10 @@ from collections import deque
 from collections.abc import Iterable, Mapping
 from itertools import chain
 
-from ....module_utils.formats.text import join_first
+from ....module_utils.formats.text import counted, join_first
 from ..model.blocker import BUDGET_USED_UP, POOL_BLOCKED, Blocker, Effect
 from ..model.budget import allowed_hosts, parse_limit
-from ..model.names import MAX_HOSTS, number_of_hosts, pool_label
+from ..model.names import MAX_HOSTS, pool_label
 from ..model.outcome import UNCORDON, WORK, Operation
 from .member import Member
 from .order import canary_candidates, order_waves, wave_sizes
@@ -127,6 +127,6 @@ def budget_used_up(pool: str, unavailable: Mapping[str, str], budget: int, playb
     return Blocker(
         BUDGET_USED_UP,
         Effect.SKIP,
-        f"The disruption budget of {pool_label(pool)} ({number_of_hosts(budget)}) is used up by {named}.",
+        f"The disruption budget of {pool_label(pool)} ({counted(budget, 'host')}) is used up by {named}.",
         f"Bring {pronoun} back, or set bcd_{playbook}_max_unavailable: {len(unavailable) + 1} for the pool.",
     )

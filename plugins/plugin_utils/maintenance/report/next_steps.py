@@ -15,6 +15,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from ....module_utils.formats.playbook_commands import AGAIN, IF_NEEDED, RETRY, own_settings
 from ....module_utils.formats.playbook_commands import ROLL_BACK as ROLLBACK_SETTING
+from ....module_utils.formats.text import counted
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
 from ....module_utils.system.maintenance.state import PATCH, REBOOT, REBOOTING, RESET, ROLLOUT, NextRun
 from ...command_line import is_launched
@@ -41,7 +42,7 @@ from ..model.blocker import (
     Blocker,
     Effect,
 )
-from ..model.names import first_names, number_of_hosts
+from ..model.names import first_names
 from ..model.options import CARRIED, ONE_OFF
 from ..model.outcome import WORK
 from ..model.schedule import format_moment
@@ -162,7 +163,7 @@ class NextSteps:
         closed = self.summary.plan_summary.closed_windows
         due = {host for host, operation in plan.operations.items() if operation == WORK}
         in_window = due.difference(closed)
-        purpose = f"{VERBS[self.playbook]} {number_of_hosts(len(in_window or due))}" if due else "begin"
+        purpose = f"{VERBS[self.playbook]} {counted(len(in_window or due), 'host')}" if due else "begin"
         if closed and in_window:
             purpose += " whose window is open"
         wait = "wait until the window is open, and " if closed and not in_window else ""

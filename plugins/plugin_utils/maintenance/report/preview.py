@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from ....module_utils.formats.text import counted
 from ...sentences import sentences
 from ..model.blocker import Blocker, Effect
-from ..model.names import number_of_hosts, pool_label
+from ..model.names import pool_label
 from ..model.outcome import WORK
 from ..pool.plan import Plan
 from ..pool.waves import WORK_NOUNS
@@ -94,7 +95,7 @@ def _describe_waves(plan: Plan) -> list[Paragraph]:
         if pool.waves:
             gone = f", {len(pool.unavailable)} unavailable now" if pool.unavailable else ""
             budget = f"at most {pool.allowed} unavailable at a time, up to {pool.free_budget} per wave"
-            lines.append(f"{pool_label(name)}: {number_of_hosts(pool.size)}{gone}, {budget}")
+            lines.append(f"{pool_label(name)}: {counted(pool.size, 'host')}{gone}, {budget}")
         for number, wave in enumerate(pool.waves, 1):
             members = (host if plan.operations[host] == WORK else f"{host} ({plan.operations[host]})" for host in wave)
             lines.append(f"  wave {number}: {', '.join(members)}")

@@ -307,7 +307,7 @@ def test_an_invalid_env_is_not_shown(env: Any) -> None:
 @pytest.mark.parametrize("name", ["", "../x", "a-b", "a.b", "x" * 81, "a/b", "a\n", "é"])
 def test_an_invalid_id_is_refused(name: str) -> None:
     told = refused({**FILE, "id": name})
-    assert told.startswith(f"file.write: Invalid id {ascii(name)[:80]}")
+    assert told.startswith(f"file.write: Invalid id {ascii(name)[:77]}")
     assert ": use up to 80 letters, digits or underscores." in told
 
 

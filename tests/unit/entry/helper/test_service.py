@@ -307,7 +307,7 @@ def test_each_request_is_logged_without_its_content(host: FakeHost, capfd: pytes
 
 def test_a_log_entry_is_always_one_line(capfd: pytest.CaptureFixture[str]) -> None:
     helper.log("why\nhost.unit sysctl for uid 0: converged\r\x1b[2J\x85\u2028")
-    assert capfd.readouterr().err == "why?host.unit sysctl for uid 0: converged??[2J??\n"
+    assert capfd.readouterr().err == r"why\nhost.unit sysctl for uid 0: converged\r\x1b[2J\x85\u2028" + "\n"
 
 
 def test_an_unavailable_journal_does_not_block_the_response(host: FakeHost, monkeypatch: pytest.MonkeyPatch) -> None:

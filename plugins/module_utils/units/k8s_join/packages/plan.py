@@ -11,10 +11,10 @@ the minor release. On a member, that repository follows an upgrade.
 from __future__ import annotations
 
 from ....engine.plan import History, PlanBuilder
-from ....engine.predicted_host import join_with_and
 from ....engine.step import remove
 from ....engine.unit_names import K8S_JOIN as UNIT
 from ....errors import Refused
+from ....formats.text import join_words
 from ....system.distribution import Distribution
 from ....system.kubernetes.model import Settings
 from ....system.packages.install import refuse_image, release, settle_holds
@@ -80,7 +80,7 @@ def _refuse_uninstallable(settings: Settings, observed: Software) -> None:
     lacking = observed.lacks
     distro = observed.packages.distribution
     if lacking and not has_repository(distro):
-        names = join_with_and([*lacking])
+        names = join_words(lacking)
         raise Refused(
             f"{UNIT}: {names} {'are' if len(lacking) > 1 else 'is'} not installed, and bcd cannot install "
             f"Kubernetes packages on {_describe_distribution(distro)}. Install {names} "
@@ -88,7 +88,7 @@ def _refuse_uninstallable(settings: Settings, observed: Software) -> None:
         )
     if observed.missing and not settings.minor:
         raise Refused(
-            f"{UNIT}: {join_with_and([*observed.missing])} {'are' if len(observed.missing) > 1 else 'is'} not "
+            f"{UNIT}: {join_words(observed.missing)} {'are' if len(observed.missing) > 1 else 'is'} not "
             "installed, and kubernetesVersion is not set. Set it to the cluster's minor version, as 1.NN."
         )
     if observed.missing and int(settings.minor.split(".")[1]) < OLDEST_MINOR:

@@ -64,6 +64,8 @@ def subject_of(line):
     """Return the name of the plugin, option, key or value that a line of `find_breaks` is about."""
     where, _, change = line.partition(": ")
     parts = where.split("/")
+    if len(parts) == 2 and parts[0] in ("filter", "lookup"):  # a template calls it only by its full name
+        return f"{COLLECTION}.{parts[1]}"
     if change.endswith(" removed") and parts[-1] != "types":
         return change.removesuffix(" removed").strip('"')
     while parts[-1] in PROPERTIES:

@@ -94,6 +94,7 @@ def test_the_comparison_tells_a_break_from_an_addition(name, option, expected):
         ("module/sysctl/options/exclusive/default: changed from true to null", "exclusive"),
         ("module/sysctl/options/state/choices: absent removed", "absent"),
         ("module/host_intent: removed", "host_intent"),
+        ("lookup/program: removed", "bettercompute.bcd.program"),
         ("playbook: adopt removed", "adopt"),
         ("schema/fleet-report.schema.json/.hosts/*/.name/types: string removed", "name"),
     ],

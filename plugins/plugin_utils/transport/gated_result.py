@@ -47,7 +47,7 @@ def with_wait(result: dict[str, Any], wait: Pending, blocked_by: Mapping[str, An
     result["blocked_by"] = blocked_by
     if fails:
         messages = (result.get("msg"), named(MIG_LAYOUT, wait.message))
-        return failed(result, join_texts(*messages))
+        return failed(result, join_texts(*filter(None, messages)))
     if STATUS in (facts := result.get("ansible_facts", {})):
         result["ansible_facts"] = {**facts, STATUS: {**facts[STATUS], **status_of(result)}}
     return result

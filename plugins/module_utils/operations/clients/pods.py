@@ -136,6 +136,7 @@ def pause(host: Host, labels: Sequence[str]) -> None:
     replace_labels(host, others, DEPLOYED, PAUSED)
     if DRA_LABEL not in labels:
         return
+    left: Sequence[str] = ()
     for _ in poll(host, EXIT_SECONDS, 2):
         left = _pods_with_claims(host, others)
         if not left:

@@ -207,6 +207,7 @@ def probe_daemon(host: Host, address: str, recheck_after: float = 0.0) -> Daemon
     With `recheck_after`, a daemon that answers is called again after that many seconds.
     """
     unit = probe_service(host, UNIT_FILE)
+    problem = ""
     for attempt, _ in enumerate(poll(host, STARTUP_TIMEOUT, POLL_INTERVAL)):
         if attempt:
             unit = unit._replace(active=unit_state(host, UNIT_FILE))

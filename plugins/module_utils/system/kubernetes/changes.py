@@ -133,6 +133,7 @@ def _drain(
     evict = evictions.evict_protected_first if protected_first else evictions.evict
     if not remaining:
         return
+    problems: Sequence[str] = ()
     for _ in poll(host, deadline - host.clock(), 0.5, growth=2, max_pause=MAX_POLL_SECONDS):
         try:
             evict([pod for pod in remaining if not (is_spared(pod) or pod.is_terminating)])

@@ -94,6 +94,7 @@ class Journal:
         """
 
         def repeat() -> Value:
+            result = None
             for waited in poll(self._link, timeout, pause):
                 result = attempt()
                 waiting_for = awaited(result)
@@ -101,7 +102,7 @@ class Journal:
                     break
                 if waited < timeout:
                     self.say(f"Waiting: {waiting_for}", prints=False)
-            return result
+            return cast("Value", result)
 
         return self._once(repeat)
 

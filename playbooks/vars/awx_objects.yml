@@ -4,7 +4,7 @@
 
 # The AWX objects, in levels. An object comes after the objects that it refers to as "@id".
 # plugins/plugin_utils/awx/objects.py describes the keys of an entry. An `optional` template is left out if the project
-# lacks its playbook, as one that was copied from an earlier release does: AWX would refuse it.
+# lacks its playbook, because AWX would refuse it.
 #
 # Job slicing suits only playbooks that treat each host independently. Maintenance counts whole pools, and would
 # mistake each slice for a whole pool. plan and status report the whole fleet, but AWX passes on only the artifacts of

@@ -22,7 +22,7 @@ options:
         was added in version 2.0.0.
       - V(gathered) changes nothing, takes no lock and ignores the other options. It returns the host's current
         settings in RV(ignore:gathered), as options that can be passed back to the module without changing a live value.
-        RV(ignore:notes) lists what was left out. It needs root, and was added in version 1.0.0.
+        RV(ignore:notes) lists what was left out. It needs root.
     type: str
     choices: [present, absent, unmanaged, gathered]
     default: present

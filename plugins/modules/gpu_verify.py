@@ -73,7 +73,7 @@ options:
         and 14400. A duration such as V(10m) is accepted too.
     type: int
   skip:
-    description: Checks to leave out. V(rdma), V(memlock), V(acs) and V(imex) were added in 1.1.0.
+    description: Checks to leave out.
     type: list
     elements: str
     choices: [fabric, nvlink, cdi, rdma, memlock, acs, imex]

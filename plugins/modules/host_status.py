@@ -95,7 +95,7 @@ devices:
     - The status of the assignments, with C(state), C(message), C(observed_generation), C(conditions), C(failures) and
       C(releasing), as in M(bettercompute.bcd.cdi_holds). Null if no assignments are stored.
     - C(bound), C(kept), C(released), C(holds), C(steps), C(pending) and C(notes) describe the next pass. If it would
-      fail, C(reason), C(retryable) and C(msg) are also set. Since 1.6.0, C(advice) has any warnings.
+      fail, C(reason), C(retryable) and C(msg) are also set. C(advice) has any warnings.
   returned: always
   type: dict
 rollout:

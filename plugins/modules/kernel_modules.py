@@ -110,7 +110,7 @@ pending:
   description:
     - The reasons why the unit is waiting. Each entry has a C(message) and a C(reason), which is V(RebootRequired),
       V(Busy), V(NotReady) or V(HeldBack).
-    - Since 1.6.0, an entry may have C(details), its message after the cause, and C(drainable) if a rollout can end it.
+    - An entry may have C(details), its message after the cause, and C(drainable) if a rollout can end it.
   returned: always
   type: list
   elements: dict

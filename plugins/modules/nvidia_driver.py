@@ -36,7 +36,7 @@ description:
 options:
   branch:
     description:
-      - The driver branch, such as V(580), or since 1.7.0 V(auto).
+      - The driver branch, such as V(580), or V(auto).
       - With V(auto), a host that has a driver keeps its branch and, unless O(open) is given, its flavor. Any other gets
         the newest supported production or long-term branch that its package sources offer for its GPUs. If they have
         none, O(repository) is added. A feature branch or an ended one is the last resort. An image
@@ -83,7 +83,7 @@ options:
       - V(false) also unlocks Ubuntu's Fabric Manager, which apt updates with the driver. NVIDIA's stays locked, and
         follows the driver at the next boot.
       - V(false) also replaces the C(nvidia-driver-pinning) package that bcd installed for O(version) with the branch's.
-        For yours, or one from a release before 1.3.0, it prints the command.
+        For one that bcd has not recorded as its own, it prints the command.
     type: bool
     version_added: 1.0.0
   hold_kernel:
@@ -270,7 +270,7 @@ pending:
   description:
     - The reasons why the unit is waiting. Each entry has a C(message) and a C(reason), which is V(RebootRequired),
       V(Busy), V(NotReady) or V(HeldBack).
-    - Since 1.6.0, an entry may have C(details), its message after the cause, and C(drainable) if a rollout can end it.
+    - An entry may have C(details), its message after the cause, and C(drainable) if a rollout can end it.
   returned: always
   type: list
   elements: dict

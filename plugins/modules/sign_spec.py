@@ -116,8 +116,7 @@ options:
         removes all its units or releases all its holds.
       - An invalid assignment is signed with a warning. It fails alone on the host, with V(invalid-assignment), and a
         hold of its ID stays. It must still have the required options and their types.
-      - Adding this option changes the content, so increase O(generation). An installed helper or agent must be of
-        release 1.3.0 or later.
+      - Adding this option changes the content, so increase O(generation).
     type: bool
     default: false
     version_added: 1.4.0

@@ -119,7 +119,7 @@ def list_entries(value: Any) -> list[str] | None:
 
 
 def render_config(tables: Tables) -> str:
-    """Return the file's text, in the form that version 0.1.0 wrote and reads wherever the values allow it."""
+    """Return the file's text, escaped so that the parser that will take it, lenient or strict, reads it back."""
     lenient = _render(tables, escape=False)
     return lenient if _parse_lenient(lenient) is not None and not _has_newline(tables) else _render(tables, escape=True)
 

@@ -93,7 +93,7 @@ def set_state(options: Mapping[str, Any], host: Host, records: StateFiles) -> di
         return _publish(before, _update_mark(params, host, records), host)
     warnings = []
     if before and before.phase == ROLLED_BACK and params["state"] in (DRAINING, APPLYING, ABSENT):
-        warnings = unpin(before, host, records)  # releases up to 1.2.0 left that undone
+        warnings = unpin(before, host, records)  # a record of up to 1.2.0 may have that undone
     after = _next_record(before, params, host, records)
     if after:
         after = _with_run_options(after, params, host)

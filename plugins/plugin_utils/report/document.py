@@ -265,7 +265,6 @@ def _host_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
     devices = _mapping(result.get("devices"))
     section = _mapping(result.get("section"))
     if not section:  # the host has no applied configuration, or it is unreadable
-        state = UNMANAGED if state == "converged" else state  # as an older version reports it
         section = {"state": "converged"} if devices else {"state": state, "message": kept}
     unit = {**devices, "unit": "devices", "state": text(devices.get("state")).lower(), "section": devices}
     host = _with_devices(_host_entry({"units": result.get("units"), "section": section}), unit if devices else {})

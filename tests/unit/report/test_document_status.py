@@ -108,10 +108,9 @@ def test_drift_and_pending_reboots_come_from_the_units() -> None:
 
 def test_a_status_without_units_gives_the_reason() -> None:
     nothing: dict[str, Any] = {"units": [], "section": None}
-    for state in ("unmanaged", "converged"):  # an older version says converged
-        host = of(status(state, **nothing, kept="never asked"))
-        assert host["state"] == "unmanaged"
-        assert host["message"] == "never asked"
+    host = of(status("unmanaged", **nothing, kept="never asked"))
+    assert host["state"] == "unmanaged"
+    assert host["message"] == "never asked"
     failed = of(status("failed", kept="the signed spec is of another node", **nothing))
     assert failed["state"] == "failed"
     assert failed["message"] == "the signed spec is of another node"

@@ -396,8 +396,7 @@ def _updated_tables(tables: Tables, settings: Settings) -> dict[str, dict[str, A
 def _put(tables: dict[str, dict[str, Any]], table: str, key: str, value: str | bool | None) -> None:
     """Set a key, remove it for "", or leave it for None.
 
-    A list is written as a comma-separated string, which an older program on the host can read. A hand-written array
-    stays an array.
+    A list is written as a comma-separated string. A hand-written array stays an array.
     """
     if value == "":
         tables.get(table, {}).pop(key, None)

@@ -29,7 +29,7 @@ CHANGE_RECORD = f"{STATE}/containerd-before.json"  # exists while a change is un
 CNI = "/opt/cni/bin"  # where the packages of Kubernetes put their plugins
 
 PARTS_HEADER = re.compile(r"^# For (?:(container-toolkit)( \(without CDI\))?)?(?: and )?(k8s-join)?\.$", re.MULTILINE)
-DEFAULT_HEADER = "# With defaultRuntime.\n"  # a line of its own, so that earlier releases still read the parts
+DEFAULT_HEADER = "# With defaultRuntime.\n"
 
 CRI_VERSION_METHOD = "/runtime.v1.RuntimeService/Version"  # every CRI implements it
 CRI_VERSION_CALL = f"CALL {SOCKET} {CRI_VERSION_METHOD}"  # the call's name in an effect

@@ -120,7 +120,7 @@ def plan_components(
     with builder.group(GROUP):
         wanted = find_components(builder, names, choice, packages, history, refresh(builder, packages, history))
         if wanted:
-            # Where an earlier release removed a component, it may have left some of the old driver's libraries.
+            # A component that was removed may have left some of an older driver's libraries.
             installed = read_inventory(packages, history, DRIVER_GLOBS).packages
             old = tuple(name for name, package in installed.items() if _is_leftover(package, version))
             install_packages(builder, packages, history, InstallRequest(unlocked=wanted, may_go=old, barrier=True))

@@ -170,7 +170,7 @@ def _plan_unlocking(
 ) -> bool:
     """Once the driver is installed, lift the locks that are no longer wanted. Return whether that is planned."""
     if observed.installation and observed.foreign and observed.foreign.is_repackaged:
-        return unlock_driver(builder, observed.installation.packages, history)  # an earlier release locked half of it
+        return unlock_driver(builder, observed.installation.packages, history)  # its record may list half of it
     if not (observed.locks and is_installed(target, observed)):
         return False
     version = observed.library or ""

@@ -127,7 +127,7 @@ def _failed_before(context: Context, given: Mapping[str, Any], result: Result, f
     expects_gpus = had_driver or facts.nvidia.driver.library or result["devices"] or _has_expectations(given)
     if not expects_gpus:  # such as a host of guests
         return WorkKind.REBOOT in context.work.kinds or baseline is not None
-    if baseline is None:  # it was changed by hand or by an earlier release
+    if baseline is None:  # it was changed by hand, or its record has none
         return False
     return _are_known_failures(failed_tests(result), baseline, facts)
 

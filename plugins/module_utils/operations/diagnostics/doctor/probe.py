@@ -323,7 +323,7 @@ def probe_specs(host: Host) -> Specs:
 
 
 def _rival_writers(host: Host, paths: list[str]) -> tuple[str, ...]:
-    """Releases up to 1.2.0 replaced the site's spec with their own, and had no watch for its return."""
+    """Return the site's writers of another spec, if bcd's is the only one and nothing watches for their return."""
     if paths != [OUTPUT] or host.exists(f"{ADMIN_UNIT_DIR}/{WATCH}"):
         return ()
     return tuple(path for path, output in find_spec_writers(host) if output.startswith(FOLDER) and output != OUTPUT)

@@ -161,6 +161,7 @@ OF_THE_CONTROLLER = {"sign_spec"}
 SAMPLE: list[tuple[str, dict[str, Any]]] = [
     ("sysctl", {"values": {"vm.swappiness": 10}}),
     ("host_section", {"units": {**SECTION, "cpu": {"isolate": "x"}}, "fail_on": "terminal"}),
+    ("host_plan", {"signed_spec": pki.ControlPlane().desired_state(host=SECTION)}),  # no pin
     ("cdi_holds", {"assignments": [], "exclusive": True}),
     ("host_status", {}),
     ("host_doctor", {"fail_on": "never"}),

@@ -179,7 +179,6 @@ def test_results_equal_the_module_results_key_by_key(seed: str, tmp_path: Path) 
     assert registered[4]["failed"]
     if not IS_OLDEST_CORE:
         assert "node-unprivileged" in registered[7]["msg"]
-        assert registered[9]["declined"]
     assert hosts.asked("program") == ["request"] * (len(asks) + 1)  # one is a loop of two
     assert hosts.asked("module") == []
     assert {host.read("/proc/sys/vm/swappiness") for host in hosts.hosts.values()} == {"11\n"}

@@ -14,14 +14,16 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.reques
 MODULES = "ansible_collections.bettercompute.bcd.plugins.modules"
 
 
-def task_params(module, args):
+def task_params(module, args, is_private=False):
+    """With `is_private`, the options that only the roles set are valid too."""
     source = import_module(f"{MODULES}.{module}")
     if module == "cdi_holds":  # as its action does
         args = normalize_options(args)
-    params = Call(module, args, source.OPTIONS, getattr(source, "RULES", {})).params()
+    spec = {**source.OPTIONS, **(getattr(source, "PRIVATE_OPTIONS", {}) if is_private else {})}
+    params = Call(module, args, spec, getattr(source, "RULES", {})).params()
     assert params is not None, f"Ansible refuses {args}"
     return params
 
 
 def run_task(module, check=False, **args):
-    return result_of(module, task_params(module, args), check)
+    return result_of(module, task_params(module, args, is_private=True), check)

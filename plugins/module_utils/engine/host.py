@@ -17,7 +17,7 @@ import os
 import stat
 import time
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from importlib import import_module
 from typing import TypeVar
@@ -376,22 +376,25 @@ def _read_links(path: str) -> list[str]:
     return targets
 
 
-def _read_text(path: str) -> str:
+@contextmanager
+def _opened(path: str) -> Iterator[int]:
     fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)  # opening a named pipe would block forever
     try:
         if stat.S_ISFIFO(os.fstat(fd).st_mode):
             raise Unreadable(f"{path} is a named pipe, so reading it could block forever. Remove it.")
-        return _read_all(fd, path).decode("utf-8", "surrogateescape").replace("\r\n", "\n").replace("\r", "\n")
+        yield fd
     finally:
         os.close(fd)
+
+
+def _read_text(path: str) -> str:
+    with _opened(path) as fd:
+        return _read_all(fd, path).decode("utf-8", "surrogateescape").replace("\r\n", "\n").replace("\r", "\n")
 
 
 def _read_part(path: str, offset: int, size: int) -> bytes:
-    fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
+    with _opened(path) as fd:
         return os.pread(fd, size, offset)
-    finally:
-        os.close(fd)
 
 
 def _read_all(fd: int, path: str) -> bytearray:

@@ -138,16 +138,11 @@ def _read_bytes(path: str) -> bytes:
         if sys.stdin is None:
             raise UsageError("Cannot read the spec from standard input, which is closed. Pass a file instead of -.")
         data = sys.stdin.buffer.read(MAX_SPEC_BYTES + 1)
-        _check_size("Standard input", len(data))
-        return data
-    host = machine.open_machine()
-    _check_size(path, host.size(path) or 0)
-    text = host.read(path)
-    if text is None:
-        raise UsageError(f"{path} does not exist. Pass the path of a spec, or - for standard input.")
-    return text.encode("utf-8", "surrogateescape")
-
-
-def _check_size(source: str, size: int) -> None:
-    if size > MAX_SPEC_BYTES:
-        raise UsageError(f"{source} {TOO_LARGE}")
+    else:
+        host = machine.open_machine()
+        if not host.exists(path):
+            raise UsageError(f"{path} does not exist. Pass the path of a spec, or - for standard input.")
+        data = host.read_at(path, 0, MAX_SPEC_BYTES + 1)
+    if len(data) > MAX_SPEC_BYTES:
+        raise UsageError(f"{'Standard input' if path == '-' else path} {TOO_LARGE}")
+    return data

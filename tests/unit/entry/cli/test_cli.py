@@ -122,9 +122,7 @@ def state(result: Any) -> str:
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_spec_may_have_a_byte_order_mark_and_ordinary_spellings(bcd: Any, encoding: str) -> None:
     saved = json.dumps({"host": {"kernel_modules": X, "sysctl": Y}}).encode(encoding)
-    ran = bcd(
-        "converge", "--spec", SPEC, "--only", "kernel_modules", "--json", spec=saved.decode("utf-8", "surrogateescape")
-    )
+    ran = bcd("converge", "--spec", SPEC, "--only", "kernel_modules", "--json", spec=saved.decode("latin-1"))
     changed = {unit["unit"]: unit["changed"] for unit in ran.json["host"]["units"]}
     assert changed == {"kernel-modules": True, "sysctl": False}
 
@@ -197,6 +195,13 @@ def test_a_signed_spec_that_is_not_an_envelope_exits_with_64(bcd: Any, host: Fak
     assert ran.status == 64
     assert ran.out == ""
     assert host.calls == []
+
+
+@pytest.mark.real_machine
+def test_a_utf16_spec_keeps_a_character_that_has_the_byte_of_a_carriage_return(tmp_path):
+    path = tmp_path / "spec.json"
+    path.write_text('{"site": "Košice-č"}\r\n', encoding="utf-16")
+    assert converge.read_json(str(path), "--spec") == {"site": "Košice-č"}
 
 
 def test_a_missing_or_unreadable_file_exits_with_64(bcd: Any, host: FakeHost) -> None:

@@ -150,10 +150,10 @@ def check_space(host: Host, need: Fields) -> None:
     require_space_again(host.ask, Need(**need))
 
 
-def preview_rollout(_host: Host, **options: Any) -> Fields:
+def preview_rollout(_host: Host, state: str, options: Fields) -> Fields:
     from .rollout_state import state_result
 
-    return state_result(options, check_mode=True)
+    return {**state_result({**options, "state": state}, check_mode=True), "changed": False}
 
 
 # These are answered in check mode too.
@@ -170,10 +170,10 @@ QUERIES = _by_name(
 )
 
 
-def record_rollout(_host: Host, **options: Any) -> Fields:
+def record_rollout(_host: Host, state: str, options: Fields) -> Fields:
     from .rollout_state import state_result
 
-    return state_result(options, check_mode=False)
+    return state_result({**options, "state": state}, check_mode=False)
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:

@@ -222,8 +222,8 @@ def test_the_agent_and_the_command_export_their_passes(host, bcd):
 
 def test_a_failed_rollout_shows_without_a_pass_and_through_the_helper(host, bcd):
     def record(*states):
-        requests = [{"request": "record_rollout", "arguments": {"state": it, "reason": "Xid 79"}} for it in states]
-        tasks = [{"bettercompute.bcd._maintenance": request} for request in requests]
+        arguments = [{"state": state, "options": {"reason": "Xid 79"}} for state in states]
+        tasks = [{"bettercompute.bcd._maintenance": {"request": "record_rollout", "arguments": it}} for it in arguments]
         assert Login(host).play([{"hosts": "all", "gather_facts": False, "tasks": tasks}]).rc == 0
 
     record("applying", "failed")

@@ -201,9 +201,9 @@ def test_a_section_does_not_lift_the_limit_of_a_task(host):
 
 def test_a_rollback_keeps_the_unit_that_a_task_added_meanwhile(host):
     role(SYSCTL)
-    record_rollout(host, state="applying")
+    record_rollout(host, "applying", {})
     pass_through()
-    assert record_rollout(host, state="rolling_back", remove_units=True)["units"]
+    assert record_rollout(host, "rolling_back", {"remove_units": True})["units"]
     assert is_passed_through(host)
 
 

@@ -78,13 +78,13 @@ class RemoteHost(Journal):
 
     def record_rollout(self, state: str, **options: Any) -> Result:
         """Set the state of the host's rollout, and return its `rollout`. For rolling_back, also apply its `units`."""
-        return self._send("record_rollout", state=state, **options)
+        return self._send("record_rollout", state=state, options=options)
 
     # Queries
 
     def preview_rollout(self, state: str, **options: Any) -> Result:
         """Return what `record_rollout` would."""
-        return self.module("_maintenance", check=True, request="preview_rollout", arguments={"state": state, **options})
+        return self._send("preview_rollout", state=state, options=options)
 
     def probe(self, selection: Result | None = None, *, health: bool = False, diagnoses: bool = False) -> Result:
         """Probe the host during its maintenance."""

@@ -29,7 +29,9 @@ def test_a_hold_on_a_future_mig_device_fails_no_plan(tmp_path, command):
     played = hosts.play(*command, as_json=True)
 
     assert played.rc == 0, played.out[-3000:]
-    plans = [task["result"] for task in played.events()["tasks"] if "bound" in task["result"]]
+    results = [task["result"] for task in played.events()["tasks"]]
+    results += [result["registered"]["bcd_devices_plan"] for result in results if "registered" in result]
+    plans = [result for result in results if "bound" in result]
     assert [step["action"] for plan in plans for step in plan["steps"]] == ["a4: known after mig-layout"] * 2
     assert json.loads((tmp_path / "bcd-status/spec-01.json").read_text())["state"] == "PROGRESSING"
 

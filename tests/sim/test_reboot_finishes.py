@@ -38,6 +38,4 @@ def test_the_gpu_units_follow_the_new_driver_and_nothing_else_is_applied(tmp_pat
     assert played.rc == 0, played.out
     assert host.read(f"{RECORDS}/asked.json") == accepted
     planned = hosts.play("plan", "-e", section("550"), as_json=True)
-    assert [event["result"]["unconverged"] for event in planned.events()["tasks"] if "todo" in event["result"]] == [
-        ["sysctl"]
-    ]
+    assert planned.events()["tasks"][0]["result"]["registered"]["bcd_plan"]["unconverged"] == ["sysctl"]

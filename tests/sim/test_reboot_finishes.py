@@ -28,13 +28,14 @@ def test_the_gpu_units_follow_the_new_driver_and_nothing_else_is_applied(tmp_pat
     assert hosts.play("converge", "-e", section("580")).rc == 0
     with host.gpus() as gpus:
         gpus.occupy(0, pid=4242)
-    assert "reboot the node" in hosts.play("converge", "-v", "-e", section("550")).out
+    at_once = ("-e", "bcd_converge_spare_driver=false")
+    assert "reboot the node" in hosts.play("converge", "-v", "-e", section("550"), *at_once).out
     host.write("/etc/sysctl.d/90-bcd.conf", host.read("/etc/sysctl.d/90-bcd.conf") + "# drifted\n")
     accepted = host.read(f"{RECORDS}/asked.json")
 
     # The variables lack every unit but one, and have a value that the host has not accepted.
     variables = {"bcd_converge_units": {"nvidia-driver": {"branch": "550"}, "gpu-settings": {"powerLimitWatts": 400}}}
-    played = hosts.play("reboot", "-e", json.dumps(variables), as_json=True)
+    played = hosts.play("reboot", "-e", json.dumps({**variables, "bcd_reboot_ignore_processes": True}), as_json=True)
     assert played.rc == 0, played.out
     assert host.read(f"{RECORDS}/asked.json") == accepted
     planned = hosts.play("plan", "-e", section("550"), as_json=True)

@@ -12,6 +12,8 @@ from typing import Any, TypeVar
 
 from ..errors import sentence
 
+SPACES_AND_JOINERS = "\u00a0\u2000-\u200a\u200c\u200d\u202f\u3000"  # ordinary in text, although not `isprintable`
+
 Line = TypeVar("Line")
 MAX_UNGROUPED = 2  # runs of up to this many similar lines are shown line by line
 
@@ -29,7 +31,7 @@ def printable(text: str, keep: str = "") -> str:
         character = match[0]
         return character if character.isprintable() or character in keep else ascii(character)[1:-1]
 
-    return text if text.isprintable() else re.sub("[^ -~]", escape, text)
+    return text if text.isprintable() else re.sub(f"[^ -~{SPACES_AND_JOINERS}]", escape, text)
 
 
 def printable_line(text: Any) -> str:

@@ -93,6 +93,8 @@ class _Reader:
     def _fail(self, problem: str, position: int | None = None) -> NoReturn:
         """The problem must quote no value: it may be a password."""
         line = self.text.count("\n", 0, self.offset if position is None else position) + 1
+        if not is_utf8(self.text[self.offset : self.offset + 1]):
+            problem = "invalid UTF-8. Save the file as UTF-8"
         raise Refused(f"{self.source} line {line}: {problem}.")
 
     # Lines
@@ -174,7 +176,7 @@ class _Reader:
             ):
                 words.append(self._string())
             else:
-                self._fail("expected a key" if is_utf8(self.text[self.offset : self.offset + 1]) else "invalid UTF-8")
+                self._fail("expected a key")
             self._skip(BLANK)
             if not self.text.startswith(".", self.offset):
                 return tuple(words)

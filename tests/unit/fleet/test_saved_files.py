@@ -11,6 +11,7 @@ import yaml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.spec_file import parse_spec_file
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.text import printable_text
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.yaml_subset import parse_json_or_yaml
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernetes import kubeconfig
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.document import decode
@@ -54,3 +55,12 @@ def test_a_saved_file_is_read_or_its_encoding_is_named(name, encoding, newline):
             read(data)
     else:
         assert read(data) == "Zürich"
+
+
+def test_a_latin_1_key_is_named_as_such():
+    with pytest.raises(Refused, match="line 1: invalid UTF-8"):
+        parse_config(on_host("größe = 1\n".encode("latin-1")))
+
+
+def test_the_spaces_of_other_languages_stay_text():
+    assert printable_text("Paris\u00a0Nord 東京\u3000西\u202e") == "Paris\u00a0Nord 東京\u3000西\\u202e"

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from ...engine.host import Host
 from ...errors import Refused, Unreadable
+from ...formats.text import is_utf8
 from ...formats.yaml_subset import parse_json_or_yaml
 from ..device_nodes import parse_majors
 from ..driver import driver_gpus
@@ -62,6 +63,8 @@ def _vendor_spec(path: str, text: str, prepare: Callable[[Any], Any] | None) -> 
 
 
 def _parse_spec(path: str, text: str) -> Any:
+    if path.endswith(".json") and not is_utf8(text):
+        raise Refused(f"{path}: invalid UTF-8. Save the file as UTF-8.")
     try:
         return json.loads(text) if path.endswith(".json") else parse_json_or_yaml(text, path)
     except (ValueError, RecursionError) as error:

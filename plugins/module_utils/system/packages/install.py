@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from ...engine.codes import Disruption
 from ...engine.plan import History, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Effect, Step, fail, run, write
-from ...errors import DiskFull, Refused, join_texts
+from ...errors import DiskFull, Refused, join_texts, sentence
 from ...formats.command_output import shorten_lists
 from .backends import backend_for, download_command, installed_query, is_installed, keeping_downloads
 from .index import REFRESHED, is_fresh, not_offered, refresh
@@ -194,7 +194,7 @@ def _report_obstacle(
     problem = change.transaction.problem or f"Installing {_first_packages(change.due)} would {harm}"
     is_missing = "not installable" in problem or "[no choices]" in problem  # apt's two solvers
     if request.prerequisites and is_missing:
-        problem = join_texts(problem, request.prerequisites)
+        problem = join_texts(sentence(problem), request.prerequisites)
     not_offered(builder, f"Install {_first_packages(change.due)}", problem, refreshed)
     return True
 

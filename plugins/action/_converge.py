@@ -13,7 +13,6 @@ from ..plugin_utils.node_spec.reply import with_reply
 from ..plugin_utils.node_spec.source import read_node_spec
 from ..plugin_utils.roles import join, releases
 from ..plugin_utils.roles.failure import fold_failure, wants_brief_failure
-from ..plugin_utils.roles.options import refuse_mode
 from ..plugin_utils.roles.passes import UNSAVED_FACTS, failed, merge_passes, with_converge_again
 from ..plugin_utils.roles.tags import describe_skipped, selection
 from ..plugin_utils.roles.units import leaves_units_alone, manages_units, named_units
@@ -79,7 +78,6 @@ class ActionModule(RoleSectionAction):
 
     def _converge(self, host: Variables) -> dict[str, Any]:
         is_check = bool(self._task.check_mode)
-        refuse_mode(host)
         tags = selection(host.values, self._task.tags)
         options = self._read_options(host, self.OPTIONS.keys(), tags)
         if not manages_units(options):

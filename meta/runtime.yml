@@ -83,11 +83,11 @@ plugin_routing:
     signed_body:
       tombstone:
         removal_version: 2.0.0
-        warning_text: Use the lookup bettercompute.bcd.converge_units for a signed spec's units.
+        warning_text: The lookup bettercompute.bcd.converge_units returns the units. The rest has no successor.
     to_host_section:
       tombstone:
         removal_version: 2.0.0
-        warning_text: Give the mapping to host_section or host_plan as units.
+        warning_text: It has no successor. host_section and host_plan take the mapping itself as units.
     unit_tags:
       tombstone:
         removal_version: 2.0.0
@@ -103,7 +103,7 @@ plugin_routing:
     program:
       tombstone:
         removal_version: 2.0.0
-        warning_text: Use the role bettercompute.bcd.bcd_program.
+        warning_text: Use the role bettercompute.bcd.bcd_program. In a clone, make build writes the program's file.
     role_var:
       tombstone:
         removal_version: 2.0.0
@@ -126,7 +126,7 @@ plugin_routing:
     host_intent:
       tombstone:
         removal_version: 2.0.0
-        warning_text: Use bettercompute.bcd.host_plan with signed_spec, which verifies the spec and changes nothing.
+        warning_text: Give signed_spec to bettercompute.bcd.host_plan, or for holds to cdi_holds in check mode.
     host_reapply:
       tombstone:
         removal_version: 2.0.0

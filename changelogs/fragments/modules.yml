@@ -3,8 +3,8 @@ removed_features:
   - >-
     host_gather, save_inventory and save_report modules - use the playbooks ``adopt``, ``plan`` and ``status``.
   - >-
-    host_intent and host_reapply modules - verify a signed spec with ``host_plan``. After a reboot, converge the host;
-    the playbook ``reboot`` applies the waiting units itself.
+    host_intent and host_reapply modules - verify a signed spec with ``host_plan``, or with ``cdi_holds`` in check mode.
+    After a reboot, converge the host; the playbook ``reboot`` applies the waiting units itself.
 breaking_changes:
   - >-
     rollout_state module - it refuses the states ``draining``, ``applying``, ``postponed``, ``failed``,

@@ -25,12 +25,6 @@ options:
     description: With V(false), a wire unit whose settings cannot be decoded is left out instead of failing the lookup.
     type: bool
     default: true
-  managed:
-    description:
-      - With V(true), return whether the role manages the host's units, instead of the units. It does not if the host
-        has only a signed spec that covers only devices.
-    type: bool
-    default: false
 author:
   - bettercompute (@bettercompute)
 """
@@ -43,7 +37,7 @@ EXAMPLES = r"""
 
 RETURN = r"""
 _raw:
-  description: One mapping from unit name to settings, in the canonical spelling. With O(managed), one boolean.
+  description: One mapping from unit name to settings, in the canonical spelling.
   type: list
   elements: raw
 """
@@ -54,7 +48,7 @@ from ansible.errors import AnsibleLookupError
 from ansible.plugins.lookup import LookupBase
 
 from ..module_utils.errors import Refused
-from ..plugin_utils.roles.units import manages_units, missing_section_error, read_section, units_of_section
+from ..plugin_utils.roles.units import missing_section_error, read_section, units_of_section
 from ..plugin_utils.variables import InvalidVariable, Variables
 
 
@@ -63,14 +57,14 @@ class LookupModule(LookupBase):
 
     def run(self, terms: list[str], variables: Any = None, **kwargs: Any) -> list[Any]:
         """Return the units after the overrides."""
+        if unknown := kwargs.keys() - {"required", "strict"}:  # which Ansible would ignore
+            raise AnsibleLookupError(f"converge_units has no option {min(unknown)}. Remove it.")
         self.set_options(direct=kwargs)
         host = Variables(variables, self._templar)
         try:
             section = read_section(host)
             if not section and self.get_option("required"):
                 raise missing_section_error(host)
-            if self.get_option("managed"):
-                return [manages_units(section)]
             units = units_of_section(section)
         except InvalidVariable as error:
             raise AnsibleLookupError(error.message) from None

@@ -284,6 +284,6 @@ def _reached_units(host: Host, records: StateFiles) -> dict[str, Any]:
     """Return the accepted settings, with the earlier ones in place of those that wait."""
     units = records.accepted_units()
     for unit, earlier in records.before_waiting().items():
-        if earlier is not None and _is_waiting(unit, host, records):  # an older agent may have ended the wait
+        if earlier is not None and _is_waiting(unit, host, records):
             units[unit] = earlier
     return units

@@ -35,7 +35,9 @@ def short_command(argv: tuple[str, ...]) -> str:
     return line
 
 
-def run_program(path: str, argv: tuple[str, ...], timeout: float, stdin: str, environment: Mapping[str, str]) -> Answer:
+def run_program(
+    path: str, argv: tuple[str, ...], timeout: float, stdin: str, environment: Mapping[str, str], niceness: int = 0
+) -> Answer:
     """Run the executable `path` in / and return its status and output.
 
     Raises OSError if it cannot be started. Raises Hung, after signalling its whole process group, if it or a child that
@@ -52,6 +54,9 @@ def run_program(path: str, argv: tuple[str, ...], timeout: float, stdin: str, en
         env=environment,
         start_new_session=True,
     )
+    if niceness:
+        with suppress(PermissionError):  # bcd itself runs at a lower priority still
+            os.setpriority(os.PRIO_PGRP, process.pid, niceness)
     try:
         out, err = process.communicate(stdin.encode(), timeout)
     except subprocess.TimeoutExpired:

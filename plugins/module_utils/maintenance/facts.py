@@ -35,7 +35,7 @@ from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.memory_manager import find_static_state
 from ..system.kubernetes.node import jobs, with_declarations
 from ..system.kubernetes.probe import find_cluster, pods
-from ..system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
+from ..system.maintenance import early_kernel, kept_drain, patch_record, patch_watch, pool_notes, unverified
 from ..system.maintenance.paused import read_pause
 from ..system.maintenance.rollout_plan import read_mark
 from ..system.maintenance.rollout_record import read_record
@@ -81,6 +81,7 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "unverified": lambda context: unverified.read_unverified(context.host) or {},
         "patch": lambda context: patch_record.to_fields(patch_record.read_record(context.host)),
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
+        "early_kernel": _early_kernel,
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,
         "control": lambda context: control_facts(context.host),
@@ -118,6 +119,11 @@ def _health_readers() -> dict[str, FactReader]:
         "unusable": lambda context: unusable(context.host),
         "abilities": lambda context: read_abilities(context.host)._asdict(),
     }
+
+
+def _early_kernel(context: FactContext) -> str:
+    record = early_kernel.FILE.read(context.host)
+    return record.release if record else ""
 
 
 def _pool_notes(context: FactContext) -> dict[str, list[object]]:

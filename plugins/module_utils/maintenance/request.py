@@ -326,6 +326,21 @@ def check_toolkit(_host: Host, settings: Fields) -> None:
         require_toolkit(merged[CONTAINER_TOOLKIT], opened, records)
 
 
+def install_kernel(_host: Host, scope: Fields) -> None:
+    from ..system.maintenance.updates import Scope
+    from .update import patch
+
+    with open_host(check_mode=False, what="patch") as (opened, records):
+        patch.install_kernel(opened, records, Scope(**scope))
+
+
+def remove_kernel(_host: Host) -> Fields:
+    from .update import early_kernel
+
+    with open_host(check_mode=False, what="patch") as (opened, _records):
+        return early_kernel.undo(opened)
+
+
 def install_updates(host: Host, scope: Fields) -> Fields:
     from ..system.maintenance import last_update
     from ..system.maintenance.updates import Scope
@@ -368,6 +383,8 @@ CHANGES = _by_name(
     restore_clients,
     delete_memory_state,
     check_toolkit,
+    install_kernel,
+    remove_kernel,
     install_updates,
     restore,
     check_units,

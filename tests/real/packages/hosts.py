@@ -18,7 +18,7 @@ from tests.unit.fakes.driver_machine import STAMP, DriverMachine
 from tests.unit.fakes.fake_host import find_file
 
 ZYPP_CONF = "/etc/zypp/zypp.conf"
-CHANGES_PACKAGES = {"install", "swap", "remove", "purge"}
+CHANGES_PACKAGES = {"install", "swap", "remove", "purge", "--purge", "-e"}
 PRIVATE = "/var/cache/bcd-patch-"
 
 

@@ -100,6 +100,7 @@ NAMES = [*CONVERGED, *TRANSIENT]
 # These have no sample here, so they are only tested as a whole.
 WITHOUT_SAMPLE = [
     "docker-default-runtime.json",
+    "early-kernel.json",
     "gpu-reset.json",
     "health.json",
     "kept-drain.json",

@@ -99,10 +99,21 @@ class Apt:
         )
 
     def dpkg(self, _host, argv):
+        if "--purge" in argv:
+            return self._purge(_operands(argv), argv)
         assert argv[-2:] == ("--configure", "-a"), argv
         self.broken.clear()
         for name in self.host.names(JOURNAL):
             del self.host.files[f"{JOURNAL}/{name}"]
+        return Answer(0, "")
+
+    def _purge(self, names, argv):
+        after = {name: package for name, package in self.installed.items() if name not in names}
+        if any(any(_unmet(package, after)) for package in after.values()):
+            return Answer(1, "", f"dpkg: dependency problems prevent removal of {names[0]}:\n")
+        if "--dry-run" not in argv:
+            self.broken.difference_update(names)
+            self._run_dpkg(after, names, argv)
         return Answer(0, "")
 
     def mark(self, _host, argv):

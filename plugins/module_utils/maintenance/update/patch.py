@@ -15,6 +15,7 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import StepFailed
 from ...nvidia.packages.kernel_lock import is_prebuilt
+from ...system.maintenance.early_kernel import FILE as EARLY_KERNEL
 from ...system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ...system.packages.backends import backend_for
 from ...system.packages.inventory import installed_by_architecture
@@ -26,7 +27,7 @@ from ...system.packages.space import Need, require_space, require_space_again
 from ...system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ...system.packages.upgrade_resolver import Resolver, resolver_for
 from ...units.nvidia_driver.settings import AUTO
-from . import reading, system
+from . import early_kernel, reading, system
 from .boot_space import initramfs_size, require_boot_space
 from .branch import explain_driver, keep_branch
 from .driver import DriverUpdate, download_driver, follow_branch, forecast_driver
@@ -71,6 +72,8 @@ def read_updates(
         if refreshes:
             outgoing = forecast.old_kernels.packages if scope.updates_system else transaction.removed_builds
             require_boot_space(host, observed, transaction.installed, outgoing)
+        if early := _early_installation(host, observed, scope, forecast):
+            forecast.updates["early_kernel"] = early.release
         need = _require_space(host, observed, forecast) if refreshes or downloads else Need()
         if downloads and forecast.updates["changes"]:
             download_driver(host, forecast.driver)
@@ -101,6 +104,30 @@ def _require_space(host: Host, observed: Packages, forecast: _Forecast, *, is_do
     )
 
 
+def _early_installation(
+    host: Host, observed: Packages, scope: Scope, forecast: _Forecast
+) -> early_kernel.Installation | None:
+    if not scope.updates_system:
+        return None
+    return early_kernel.find_installation(host, observed, forecast.transaction, forecast.updates["versions"])
+
+
+def install_kernel(host: Host, records: StateFiles, scope: Scope) -> None:
+    """Do the part of `install_updates` that disturbs nothing: remove the old kernels, and install the new one.
+
+    Raises StepFailed.
+    """
+    observed = system.probe_all(host)
+    with private_folder(host) as folder:
+        forecast = _forecast(host, records, scope, folder)
+    if installation := _early_installation(host, observed, scope, forecast):
+        _require_space(host, observed, forecast, is_downloaded=True)
+        old = forecast.old_kernels.packages
+        remove_old_kernels(host, observed.manager, old)
+        left = _installed_builds(host, observed.manager)
+        early_kernel.install(host, installation, _removals([package for package in old if package not in left]))
+
+
 def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
     """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed."""
     if scope.updates_system:
@@ -111,6 +138,8 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
         forecast = _forecast(host, records, scope, folder)
         _require_space(host, before.packages, forecast, is_downloaded=True)
         old = forecast.old_kernels
+        if early := EARLY_KERNEL.read(host):  # from here on, that kernel is part of the update
+            EARLY_KERNEL.save(host, None)
         remove_old_kernels(host, manager, old.packages)
         host = RefreshedHost(host, *old.options)
         warnings = _install(host, records, scope, forecast)
@@ -118,13 +147,20 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
     updates = system.updates_since(host, before, remaining, warnings)
     updates["versions"]["kernel"] = kernel_to_boot(host, before.packages, updates["versions"]["kernel"], scope.exclude)
 
-    backend = backend_for(manager)
-    builds = backend.parse(query_database(host, backend.question(("*",))))
+    builds = _installed_builds(host, manager)
     _add_removals(updates, [package for package in old.packages if package not in builds])
     _add_repairs(updates, before.by_architecture)
     if stuck := [f"{package.name} {package.version}" for package in old.packages if package in builds]:
         updates["warnings"].append(f"Cannot remove {', '.join(stuck)}. Remove them manually to free /boot.")
-    return system.result_of(host, before, updates)
+    if early is None:
+        return system.result_of(host, before, updates)
+    updates["changes"] = sorted([*early.changes, *updates["changes"]], key=lambda it: (not it["new"], it["name"]))
+    return {**system.result_of(host, before, updates), "changed": True}
+
+
+def _installed_builds(host: Host, manager: str) -> list[Package]:
+    backend = backend_for(manager)
+    return backend.parse(query_database(host, backend.question(("*",))))
 
 
 def _install(host: Host, records: StateFiles, scope: Scope, forecast: _Forecast) -> list[str]:
@@ -178,6 +214,8 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
     updates["left_out"] = [*left_out, *of_driver, *kernels_set_aside(host, updates["versions"]["kernel"])]
     updates["warnings"] += warn_of_unmatched(resolver, offered, scope.exclude)
     old_kernels = find_old_kernels(host, observed, whole, scope.exclude)
+    if host.exists(EARLY_KERNEL.path):  # beside that kernel, one more would count as old than the preview has named
+        old_kernels = old_kernels._replace(packages=())
     return _Forecast(old_kernels, driver, upgrade, whole, updates)
 
 
@@ -223,5 +261,8 @@ def _add_repairs(updates: Updates, before: Mapping[str, Package]) -> None:
 
 
 def _add_removals(updates: Updates, packages: Sequence[Package]) -> None:
-    removals = [Change(name=package.name, old=package.version, new="") for package in packages]
-    updates["changes"] += [removal for removal in removals if removal not in updates["changes"]]
+    updates["changes"] += [removal for removal in _removals(packages) if removal not in updates["changes"]]
+
+
+def _removals(packages: Sequence[Package]) -> list[Change]:
+    return [Change(name=package.name, old=package.version, new="") for package in packages]

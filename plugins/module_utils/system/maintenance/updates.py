@@ -71,6 +71,7 @@ class Versions(TypedDict):
 
 class _Optional(TypedDict, total=False):
     space: dict[str, Any]  # the fields of the `Need` of a downloaded update, if that is known
+    early_kernel: str  # the release of the update's kernel, if that can be installed before the rest
     inventory_version: str  # the driver's applied `version`, if it is the inventory's and keeps a newer driver back
 
 

@@ -71,24 +71,29 @@ def _unused_deb_kernels(host: Host, observed: Packages) -> list[list[Package]]:
     images = set(filter(KERNELS.fullmatch, observed.installed))
     unused = removed_by("--fix-broken", "autoremove") if len(images) > 1 else set()
     kernels = []
-    for number in sorted(set(map(_number, images)) - set(map(_number, images - unused)) - {""}):
-        names = [name for name in observed.installed if name in unused and _number(name) == number]
+    for number in sorted(set(map(number_in, images)) - set(map(number_in, images - unused)) - {""}):
+        names = [name for name in observed.installed if name in unused and number_in(name) == number]
         if removed_by("remove", *names).issubset(names):
             kernels.append([observed.installed[name] for name in names])
     return kernels
 
 
-def _number(name: str) -> str:
+def number_in(name: str) -> str:
     """Return the part of a release that the names of all its debs have, such as "6.8.0-90"."""
     match = re.search(r"-(\d+\.\d+\.\d+(-\d+)?)", name)
     return match[1] if match else ""
 
 
-def remove_old_kernels(host: Host, manager: str, packages: Sequence[Package]) -> None:
-    """dpkg and rpm remove only what is named, even after a full /boot has broken an update. The caller reads back."""
+def removal_command(manager: str, packages: Iterable[Package], *, only_tests: bool = False) -> tuple[str, ...]:
+    """dpkg and rpm remove only what is named, even after a full /boot or a kill has broken an update."""
     if manager == "apt":
-        command = ("dpkg", "--purge", *(package.name for package in packages))
-    else:
-        command = ("rpm", "-e", *(dnf.spec(package.name, package.version) for package in packages))
+        options = ("--dry-run",) if only_tests else ()
+        return ("dpkg", *options, "--force-remove-reinstreq", "--purge", *(package.name for package in packages))
+    options = ("--test",) if only_tests else ()
+    return ("rpm", *options, "-e", *(dnf.spec(package.name, package.version) for package in packages))
+
+
+def remove_old_kernels(host: Host, manager: str, packages: Sequence[Package]) -> None:
+    """The caller reads back."""
     if packages:
-        host.apply(run(command, "Remove the old kernels", ok=ANY_STATUS))
+        host.apply(run(removal_command(manager, packages), "Remove the old kernels", ok=ANY_STATUS))

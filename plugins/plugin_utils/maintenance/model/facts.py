@@ -239,6 +239,7 @@ class StoredFacts(NamedTuple):
     patch: PatchRecord = PatchRecord()
     has_open_reset: bool = False
     kept_drain: KeptDrain | None = None
+    early_kernel: str = ""  # the release that a patch has installed before its outage
     patch_watch: PatchWatch | None = None
     pool_notes: Mapping[str, Note] = {}
 

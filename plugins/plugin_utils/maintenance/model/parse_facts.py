@@ -125,6 +125,7 @@ def _stored(values: Result) -> StoredFacts:
         patch=from_fields(values.get("patch") or {}),
         has_open_reset=bool(values.get("open_reset")),
         kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
+        early_kernel=values.get("early_kernel") or "",
         patch_watch=PatchWatch(*values["patch_watch"]) if values.get("patch_watch") else None,
         pool_notes={host: Note(*note) for host, note in (values.get("pool_notes") or {}).items()},
     )

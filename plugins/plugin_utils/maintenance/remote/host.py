@@ -256,6 +256,18 @@ class RemoteHost(Journal):
         """Note that the downloaded packages may have been installed."""
         self.remember(SPACE, None)
 
+    def install_kernel(self, scope: Scope, release: str) -> None:
+        """Install only the kernel of the last reading, at a low priority."""
+        self.say(f"Installing kernel {release} while the host is in service")
+        stop_if(reason_of(self._send_leased("install_kernel", scope=scope._asdict())), "UpdateFailed")
+
+    def remove_kernel(self, release: str, *, is_admitted: bool = True) -> Result:
+        """Undo `install_kernel`. Return the logs of its `failed_builds`."""
+        self.say(f"Removing kernel {release}, because the host is not patched")
+        result = self._send_leased("remove_kernel") if is_admitted else self._send("remove_kernel")
+        stop_if(reason_of(result), "UpdateFailed", Effect.STOP_POOL)
+        return result
+
     def install_updates(self, scope: Scope) -> Updates:
         """Install an update from the index of the last reading. Print and return the result."""
         self.say(f"Updating the {scope.subject}")

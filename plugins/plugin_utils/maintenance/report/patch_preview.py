@@ -21,7 +21,7 @@ from ....module_utils.system.maintenance.updates import (
 from ...terminal.layout import format_table
 from ..decide.occupancy import Occupancy
 from ..decide.rollback_advice import versions_to_boot
-from ..decide.work.patch import expected_left_out
+from ..decide.work.patch import early_kernel, expected_left_out
 from ..model.facts import Facts
 from ..model.schedule import format_moment
 from ..model.work import Reboot, Request
@@ -52,10 +52,12 @@ def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> li
     """Say what the host will install, and what it will still lack."""
     left_out = expected_left_out(occupancy.facts, request, updates)
     updates = {**updates, "versions": versions_to_boot(occupancy.facts, updates["versions"])}
+    early = early_kernel(occupancy.facts, occupancy.options, updates)
     shows_all = occupancy.options.shows_diff
     most = sys.maxsize if shows_all else MAX_NAMES
     return [
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
+        ("Still in service", f"remove any old kernels, and install kernel {early}." if early else ""),
         (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),
         (LEFT_OUT, describe_left_out(intended(left_out), most)),

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Probe a host, decide on its work, and return its entry for the plan. Nothing here changes a host."""
+"""Probe a host, decide on its work, and return its entry for the plan. It only tidies up after earlier runs."""
 
 from __future__ import annotations
 
@@ -50,6 +50,7 @@ from ..report.reboot_preview import preview_reboot
 from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
+from ..stages.early_kernel import remove_leftover_kernel
 from ..stages.watch import forget_future_dates, update_record, update_watch
 from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
 from .marks import plan_mark
@@ -108,6 +109,8 @@ def unassessed_entry(identity: Identity, options: Options, error: InvalidVariabl
 
 def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Options) -> Entry:
     """Return the entry of one of the run's hosts."""
+    if options.playbook == PATCH:
+        facts = remove_leftover_kernel(host, facts, options)
     facts = forget_future_dates(host, facts, options)
     facts = update_record(host, facts, options, record_with_exclusion(facts, options.patch.exclude))
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)

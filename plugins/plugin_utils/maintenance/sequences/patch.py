@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""One host's patch: download its updates, drain it, install them, reboot it, verify and return it."""
+"""One host's patch: download, install the kernel, drain, install the rest, reboot, verify and return."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from ..model.work import WorkKind
 from ..remote.stops import Stop
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import drain_host
+from ..stages.early_kernel import install_kernel_early, removing_early_kernel
 from ..stages.patch import patch_host
 from ..stages.pause import await_idle, keep_paused
 from ..stages.reboot import prepare_kubelet
@@ -46,15 +47,18 @@ def _patch(context: Context, decision: Decision) -> Outcome:
         raise_blocker(decision.blocker)
         check_updates(context, is_drained=False)
         context.require(Moment.DISRUPTION)
+        with removing_early_kernel(context):
+            install_kernel_early(context)
     except Stop as stop:
         return end_before_drain(context, decision, stop.blocker)
     if failure := check_repair(context):
         return failure
 
     try:  # it is out of service, and unchanged
-        rejected_pods = drain_host(context)
-        check_updates(context, is_drained=True)  # hours may have passed
-        record, facts = pause_and_record(context)
+        with removing_early_kernel(context):
+            rejected_pods = drain_host(context)
+            check_updates(context, is_drained=True)  # hours may have passed
+            record, facts = pause_and_record(context)
     except Stop as stop:
         return _end_unchanged(context, stop)
 

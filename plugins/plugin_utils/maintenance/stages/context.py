@@ -49,6 +49,13 @@ class GpuTest:
     has_no_working_gpu: bool = False
 
 
+@dataclass
+class EarlyKernel:
+    """The kernel that this run has installed before the outage. Only early_kernel.py changes it."""
+
+    release: str = ""
+
+
 @dataclass(frozen=True)
 class Context:
     """One host's maintenance. `start` is its first probe."""
@@ -60,6 +67,7 @@ class Context:
     losses: Losses
     pause: PauseState = field(default_factory=PauseState)
     gpu_test: GpuTest = field(default_factory=GpuTest)
+    early: EarlyKernel = field(default_factory=EarlyKernel)
     installed: list[Updates] = field(default_factory=list)  # by this run
 
     def with_work(self, work: Work) -> Context:

@@ -20,7 +20,15 @@ from ....holds import kubernetes_releases, record
 from ....system.boot import arguments
 from ....system.containerd import restart
 from ....system.kubernetes import cordon
-from ....system.maintenance import kept_drain, patch_record, paused, rollout_plan, rollout_record, unverified
+from ....system.maintenance import (
+    early_kernel,
+    kept_drain,
+    patch_record,
+    paused,
+    rollout_plan,
+    rollout_record,
+    unverified,
+)
 from ....system.packages import locks
 from ....tenants import guests
 from ....trust import accepted_spec
@@ -48,6 +56,7 @@ FILES: tuple[StateFile[Any], ...] = (
     paused.FILE,
     unverified.FILE,
     patch_record.FILE,
+    early_kernel.FILE,
     kept_drain.FILE,
     rollout_record.FILE,
     rollout_plan.FILE,

@@ -48,7 +48,9 @@ def state_file_is_unreadable(situation: Situation) -> Reason | None:
     """A state file that maintenance depends on cannot be read."""
     facts = situation.facts
     if facts.boot.is_required is not None:
-        return reason_if(facts.error("unverified") or facts.error("patch") or facts.error("kept_drain"))
+        return reason_if(
+            next(filter(None, map(facts.error, ("unverified", "patch", "kept_drain", "early_kernel"))), "")
+        )
     errors = dict.fromkeys(error for name in REBOOT_FACTS for error in facts.errors.get(name, ()))
     problem = f"Cannot read the host's reboot reasons from its state file: {'; '.join(errors)}"
     return Reason(problem, "Only root can read it: add --become." if "reboot_required" in facts.denied else "")

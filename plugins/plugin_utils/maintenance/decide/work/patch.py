@@ -103,6 +103,19 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
     return not missing(expected_left_out(facts, request, updates))
 
 
+def early_kernel(facts: Facts, options: Options, updates: Updates) -> str:
+    """Return the kernel to install while the host is in service, or "".
+
+    For days of a kept drain, a reboot by anyone would start it. A broken boot is left to the whole update.
+    """
+    drain = options.drain
+    has_scheduler = (drain.slurm and facts.slurm_node) or (drain.cordons and facts.node)
+    boot = facts.boot.next
+    if (has_scheduler and drain.keep_draining) or facts.maintenance.needs or boot.problems or boot.menu_problems:
+        return ""
+    return updates.get("early_kernel", "")
+
+
 def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason | None:
     """Return why a patch may not install this driver, if so. A host follows only the settings that it has applied."""
     installed = facts.nvidia.driver.library or ""

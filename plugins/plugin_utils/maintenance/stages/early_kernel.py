@@ -1,0 +1,109 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""Install a patch's kernel before the outage, and remove it from a host that stays unpatched."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from ....module_utils.formats.text import join_words
+from ....module_utils.system.maintenance.updates import advise_exclusion
+from ...sentences import sentences
+from ..decide.checks.boot import describe_boot
+from ..decide.situation import Moment
+from ..decide.work.patch import early_kernel
+from ..model.blocker import UPDATE_FAILED, Blocker, Effect
+from ..model.facts import Facts
+from ..model.options import Options
+from ..model.parse_facts import parse_facts
+from ..model.work import WorkKind
+from ..remote.host import RemoteHost, client_selection
+from ..remote.stops import OutsideWindow, Stop
+from .canary import require_canary
+from .context import Context
+from .drain import abort_if_pool_stopped
+from .updates import check_updates
+
+
+def install_kernel_early(context: Context) -> None:
+    """Install the kernel of an admitted host, once its pool has verified it or the host is its canary. Raises Stop."""
+    request = context.work.reboot.request
+    if WorkKind.PATCH not in context.work.kinds or not request.scope.updates_system:
+        return
+    updates = context.host.current_updates(request.scope, downloads=True)
+    release = early_kernel(context.start, context.options, updates)
+    if not release:
+        return
+    require_canary(context, updates["versions"], waits=True)
+    context.require(Moment.DISRUPTION)
+    try:
+        context.host.install_kernel(request.scope, release)
+    except Stop as stop:
+        raise Stop(_undo_failure(context, release, stop.blocker)) from None
+    context.early.release = release
+    _require_working_boot(context, release)
+
+    context.host.forget_updates()
+    check_updates(context, is_drained=False)
+    abort_if_pool_stopped(context)
+    context.require(Moment.DISRUPTION)
+
+
+def _require_working_boot(context: Context, release: str) -> None:
+    """A failed build does not fail dnf or zypper. If the site has patch tasks, those may build what is missing."""
+    facts = context.probe(health=True)
+    problems = facts.boot.next.menu_problems or facts.boot.next.problems
+    if not describe_boot("", problems, context.options):
+        return
+    context.early.release = ""
+    if context.work.reboot.request.tasks:
+        context.host.remove_kernel(release)
+        return
+    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()))
+    raise Stop(_undo_failure(context, release, blocker))
+
+
+def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
+    """Remove a kernel that does not work, and return the failure with the ways on."""
+    try:
+        removal = context.host.remove_kernel(release)
+    except Stop as stop:
+        return failure.with_effect(Effect.STOP_POOL).with_second_cause(stop.blocker)
+    if logs := removal["failed_builds"]:
+        cause = f"DKMS cannot build for kernel {release}: see {join_words(logs)}."
+        fix = "If the kernel needs a newer driver, roll that out first. Otherwise fix the cause, and run again."
+        failure = Blocker(UPDATE_FAILED, Effect.STOP_POOL, cause, fix)
+    exclusion = advise_exclusion(release, has_debs=context.start.boot.has_debs)
+    failure = failure.with_outage(f"The host has stayed in service, and has no kernel {release}.")
+    return failure.with_effect(Effect.STOP_POOL).with_fix(f"To patch without that kernel, {exclusion}.")
+
+
+@contextmanager
+def removing_early_kernel(context: Context) -> Iterator[None]:
+    """Remove the kernel if the block ends the patch before its update."""
+    try:
+        yield
+    except (Stop, OutsideWindow) as end:
+        if release := context.early.release:
+            try:
+                context.host.remove_kernel(release)
+            except Stop as stop:
+                raise Stop(stop.blocker.with_second_cause(end.blocker)) from None
+        raise
+
+
+def remove_leftover_kernel(host: RemoteHost, facts: Facts, options: Options) -> Facts:
+    """Remove the kernel of an interrupted patch, because this run may not take the host. Return its facts."""
+    release = facts.stored.early_kernel
+    if not release or facts.other_run:
+        return facts
+    if options.is_dry:
+        host.say(f"A real run first removes kernel {release}, which an interrupted patch has installed.")
+        return facts
+    try:
+        host.remove_kernel(release, is_admitted=False)
+    except Stop as stop:
+        host.say(f"Warning: {stop.blocker.message}")
+    return parse_facts(host.probe_without_lease(client_selection(options), health=True))

@@ -1,0 +1,93 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""On real apt and dnf, a patch installs only the kernel's own packages before the outage, and can remove them again."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.real.packages.ageing_host import AgeingHost
+from tests.real.packages.moving_archives import BRANCHES, kernel_of
+from tests.unit.lived_in.administrator import Administrator, printed
+from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.playbooks import Site
+
+matrix = pytest.mark.matrix
+MONTH = 2  # it has a new kernel, and the driver of the month before
+
+
+def make_site(folder, monkeypatch, name, secure_boot=False):
+    host = AgeingHost(folder / "manager", name, secure_boot)
+    site = Site(host, Administrator(host, monkeypatch), folder)
+    host.remove_nvswitches()
+    host.begin_month(MONTH - 1)
+    host.update_by_hand()
+    host.boot()
+    driver = {"branch": BRANCHES[name][0], "hold": True}
+    if not secure_boot:
+        driver["repository"] = host.mirror()
+    result = site.admin.converge({"nvidia-driver": driver})
+    assert result["section"]["state"] == "CONVERGED", printed(result)
+    host.begin_month(MONTH)
+    return site
+
+
+def patch(site):
+    """Return the run, and the packages that were new when the kernel's installation had ended."""
+    before = set(site.host.packages)
+    early = set()
+
+    def hook(name, perform):
+        result = perform()
+        if name == "install_kernel":
+            early.update(set(site.host.packages) - before)
+        return result
+
+    return site.run("patch", hook=hook), {name for name, _version in early}
+
+
+@pytest.mark.parametrize(
+    ("name", "secure_boot", "expected"),
+    [
+        ("debian", False, "linux-image-{0} linux-headers-{0}"),
+        pytest.param(
+            "rocky", False, "kernel kernel-core kernel-modules kernel-modules-core kernel-devel", marks=matrix
+        ),
+        pytest.param(
+            "ubuntu",
+            True,
+            "linux-image-{0} linux-modules-{0} linux-modules-extra-{0} linux-headers-{0} linux-headers-6.8.0-97 "
+            "linux-modules-nvidia-580-server-open-{0} linux-objects-nvidia-580-server-open-{0}",
+            marks=matrix,
+        ),
+    ],
+    ids=["apt", "dnf", "prebuilt"],
+)
+def test_a_failed_kernel_is_removed_and_the_next_patch_installs_it_first(
+    tmp_path, monkeypatch, name, secure_boot, expected
+):
+    site = make_site(tmp_path, monkeypatch, name, secure_boot)
+    host = site.host
+    release = kernel_of(name, MONTH)
+    running = host.release
+    packages = set(host.packages)
+    modinfo = host.programs["modinfo"]
+
+    host.programs["modinfo"] = lambda _host, argv: modinfo(host, (*argv[:-1], "none") if release in argv else argv)
+    run, early = patch(site)
+    assert early == set(expected.format(release).split())
+    assert f"Kernel {release} has no NVIDIA module" in run.summary
+    assert "reboot" not in run.by_host["gpu-01"]
+    assert set(host.real.installed()) <= packages  # an old kernel has gone first
+    assert host.default_kernel() == running
+
+    host.programs["modinfo"] = modinfo
+    run, early = patch(site)
+    assert_done(run)
+    assert early == set(expected.format(release).split())
+    assert host.release == release
+    assert host.machine.loaded
+
+    host.begin_month(MONTH + 1)  # the metapackages have followed
+    assert kernel_of(name, MONTH + 1) in site.run("patch", dry_run=True).printed

@@ -1,0 +1,140 @@
+# Copyright (c) 2026 bettercompute
+# GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
+# SPDX-License-Identifier: GPL-3.0-or-later
+"""A patch installs its kernel while the host serves, and a host that stays unpatched boots what it booted before."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from tests.unit.lived_in.host import LivedInHost
+from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, use_prebuilt_modules
+
+IMAGE = f"linux-image-{NEW_KERNEL}"
+MARKER = "/run/reboot-required"
+EARLY = f"install kernel {NEW_KERNEL}."
+docker = pytest.mark.parametrize("host", ["docker"], indirect=True)
+slurm = pytest.mark.parametrize("host", ["slurm"], indirect=True)
+
+
+def programs_at_installation(host):
+    """Return a list that gets the host's processes when dpkg has installed the kernel."""
+    seen = []
+    follow = host.apt.on_change
+
+    def on_change(versions):
+        follow(versions)
+        if IMAGE in versions and not seen:
+            seen.append(dict(host.pids))
+
+    host.apt.on_change = on_change
+    return seen
+
+
+def assert_boots_as_before(host, packages):
+    assert host.apt.versions() == packages
+    assert not host.exists(MARKER)
+    running = host.kernels.running
+    host.boot()
+    assert host.kernels.running == running
+    assert host.machine.loaded
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_prebuilt", [False, True])
+@docker
+def test_the_servers_run_until_the_kernel_is_installed(host, admin, site, is_prebuilt):
+    if is_prebuilt:
+        use_prebuilt_modules(host)
+    admin.converge({"nvidia-driver": {"branch": "auto", "hold": True}})
+    publish_updates(host, driver=False)
+    programs = dict(host.pids)
+    seen = programs_at_installation(host)
+    markers = []
+
+    def hook(_name, perform):
+        markers.append(host.exists(MARKER))
+        return perform()
+
+    assert EARLY in site.run("patch", dry_run=True).printed
+    run = site.run("patch", hook=hook)
+
+    assert_done(run)
+    assert seen == [programs]
+    assert not any(markers)
+    assert host.kernels.running == NEW_KERNEL
+    assert host.apt.versions()["linux-generic"] == "6.8.0-90.91"
+    assert host.faults() == []
+    assert f"{IMAGE} (new) to 6.8.0-90.91" in admin.module("host_status")["patch"]["last_update"]["packages"]
+
+
+@docker
+def test_a_failed_build_costs_no_outage_and_its_advice_works(host, site):
+    publish_updates(host, driver=False)
+    host.kernels.failing_builds.add(NEW_KERNEL)
+    programs, packages = dict(host.pids), host.apt.versions()
+
+    run = site.run("patch")
+
+    assert run.has_failed
+    assert f"Kernel {NEW_KERNEL} has no NVIDIA module" in run.summary
+    assert f"add '{IMAGE}*' to bcd_patch_exclude" in run.summary
+    assert dict(host.pids) == programs
+    assert_boots_as_before(host, packages)
+    assert not site.run("patch", bcd_patch_exclude=[f"{IMAGE}*"]).has_failed
+    assert IMAGE not in host.apt.versions()
+
+
+@pytest.mark.slow
+@slurm
+def test_a_job_that_outlasts_the_wait_keeps_the_old_kernel(host, site):
+    publish_updates(host, driver=False)
+    host.sleep = partial(LivedInHost.sleep, host)  # the job never ends
+    packages = host.apt.versions()
+    seen = programs_at_installation(host)
+
+    assert "still has jobs" in site.run("patch").summary
+    assert seen
+    assert_boots_as_before(host, packages)
+
+
+@pytest.mark.slow
+@slurm
+def test_a_host_whose_drain_is_kept_gets_no_kernel_meanwhile(host, site):
+    publish_updates(host, driver=False)
+    host.sleep = partial(LivedInHost.sleep, host)  # the job never ends
+    seen = programs_at_installation(host)
+
+    assert EARLY not in site.run("patch", unattended=True).printed
+    assert not seen
+
+
+@pytest.mark.slow
+@docker
+def test_a_kernel_with_a_new_driver_waits_for_the_outage(host, site):
+    publish_updates(host)
+    programs = dict(host.pids)
+    seen = programs_at_installation(host)
+
+    run = site.run("patch")
+
+    assert_done(run)
+    assert EARLY not in run.printed
+    assert seen != [programs]
+
+
+@pytest.mark.slow
+@docker
+def test_a_module_that_the_sites_tasks_build_fails_nothing(host, site):
+    def build():
+        host.kernels.failing_builds.clear()
+        host.kernels.follow_packages()
+
+    publish_updates(host, driver=False)
+    host.kernels.failing_builds.add(NEW_KERNEL)
+
+    assert_done(site.run("patch", patch_tasks=site.task_file("build.yml", build)))
+    assert host.kernels.running == NEW_KERNEL

@@ -15,7 +15,6 @@ from tests.lab.server.workshop import kernels
 pytestmark = pytest.mark.matrix
 
 SECURE_BOOT = False
-ARGUMENT = "numa_balancing=disable"
 MENU = "/boot/grub/grub.cfg"
 SAME_BOOT = "/run/same-boot"  # a reboot deletes it
 HOOK = "/etc/apt/apt.conf.d/99fill-boot"
@@ -54,46 +53,39 @@ def failed_patch(server, admin):
     return admin.run(PATCH_DAY)
 
 
-def test_patch_day_leaves_a_host_with_a_full_boot_up(server, failed_patch):
-    newer = kernels()[1]
+def test_patch_day_leaves_a_host_with_a_full_boot_as_it_was(server, failed_patch):
+    older, newer = kernels()
     assert failed_patch.rc != 0
-    assert server.exists(f"/boot/vmlinuz-{newer}")
-    assert not server.exists(f"/boot/initrd.img-{newer}")
+    assert "has stayed in service" in failed_patch.text
     assert server.exists(SAME_BOOT)
-    assert "Free space in /boot" in failed_patch.text
+    assert newer not in server.run("ls /boot").stdout
+    assert newer not in server.read(MENU)
+    assert not server.exists("/run/reboot-required")
+    assert_runs_the_driver(server, older)
 
 
-def test_a_new_kernel_argument_and_a_reboot_leave_it_up_too(server, admin, failed_patch):
-    menu = server.read(MENU)
-    admin.overrides["kernel-arguments"] = {"arguments": [ARGUMENT]}
-    run = admin.run(CONVERGE)
-    assert run.rc != 0
-    assert run.advice == failed_patch.advice
-    assert admin.run(REBOOT).rc != 0
-    assert server.read(MENU) == menu
-    assert server.exists(SAME_BOOT)
-    assert "nvidia" in server.modules()
+def test_with_room_the_kernel_and_its_module_come_first_and_then_boot(server, admin):
+    newer = kernels()[1]
+    server.run("rm /boot/filler")
+    run = admin.run(PATCH_DAY)
+    assert run.rc == 0
+    assert f"Installing kernel {newer} while the host is in service" in run.text
+    assert "Patched and verified (1): gpu-01" in run.text
+    assert "GPU verification failed" not in run.text
+    assert_runs_the_driver(server, newer)
+    assert_cdi_spec_is_usable(server)
+    assert f"linux-image-{newer}" in server.run("apt-mark showauto").stdout.split()
+    assert "gpu-01 converged - - -" in admin.run(CONVERGE).text
 
 
-def test_no_reboot_follows_a_menu_that_was_written_by_hand(server, admin):
-    """The broken kernel is the default now, and the patch's tasks succeed without repairing it."""
-    server.run("update-grub")
-    (admin.folder / "empty.yml").write_text("[]\n")
-    run = admin.run([*REBOOT, "-e", "bcd_reboot_patch_tasks=empty.yml"])
+def test_no_reboot_follows_the_loss_of_an_initramfs_until_the_advice_is_followed(server, admin):
+    newer = kernels()[1]
+    server.run(f"touch {SAME_BOOT}; rm /boot/initrd.img-{newer}")
+    request = [*REBOOT, "-e", "bcd_reboot_request=again"]
+    run = admin.run(request)
     assert "The next boot is broken" in run.text
     assert server.exists(SAME_BOOT)
 
-
-def test_the_printed_advice_finishes_the_job(server, admin, failed_patch):
-    server.run("rm /boot/filler")
-    [repair] = failed_patch.advice
-    server.run(repair)
-    assert admin.run(CONVERGE).rc == 0
-    run = admin.run(failed_patch.next_command)
-    assert run.rc == 0
-    assert "Patched and verified (1): gpu-01" in run.text
-    assert "GPU verification failed" not in run.text
-    assert_runs_the_driver(server, kernels()[1])
-    assert_cdi_spec_is_usable(server)
-    assert ARGUMENT in server.read("/proc/cmdline").split()
-    assert "gpu-01 converged - - -" in admin.run(CONVERGE).text
+    server.run(run.advice[0])
+    assert admin.run(request).rc == 0
+    assert_runs_the_driver(server, newer)

@@ -82,9 +82,9 @@ def test_a_module_that_does_not_build_keeps_the_host_up(server, admin):
     run = admin.run(PATCH)
 
     assert run.rc != 0
-    assert f"Kernel {newer} lacks the loaded module(s) lab_gpus" in run.text
-    assert "see /var/lib/dkms/vendor/1/build/make.log" in run.text
-    assert "installed" not in server.run("dkms", "status", "-k", newer).stdout
+    assert f"DKMS cannot build for kernel {newer}: see /var/lib/dkms/vendor/1/build/make.log" in run.text
+    assert not server.exists(f"/boot/vmlinuz-{newer}")
+    assert not server.run("dpkg --audit").stdout
     assert server.boot_id() == boot
 
 

@@ -232,7 +232,8 @@ class ZypperResolver(Resolver):
         return self._candidates(names[:half]) + self._candidates(names[half:])
 
     def _dry_run(self, *names: str) -> tuple[str, ...]:
-        return (*self.upgrade.program, "--xmlout", *self.upgrade.action, "--dry-run", *names)
+        verb, *arguments = self.upgrade.action  # no option may follow a package
+        return (*self.upgrade.program, "--xmlout", verb, "--dry-run", *arguments, *names)
 
     def _unlocked(self, *names: str) -> Answer:
         return self.host.answer(zypper.without_locks(self._dry_run(*names), self.observed.configuration))

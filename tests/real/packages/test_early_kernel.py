@@ -1,14 +1,22 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""On real apt and dnf, a patch installs only the kernel's own packages before the outage, and can remove them again."""
+"""On real apt, dnf and zypper, a patch installs the kernel's own packages first, and can remove them again."""
 
 from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update import early_kernel
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update import patch as update
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from tests.real.packages.ageing_host import AgeingHost
+from tests.real.packages.hosts import converge
 from tests.real.packages.moving_archives import BRANCHES, kernel_of
+from tests.real.packages.repositories import NEW
+from tests.real.packages.stock_host import StockHost
+from tests.unit.fakes.fake_host import Killed
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
@@ -91,3 +99,61 @@ def test_a_failed_kernel_is_removed_and_the_next_patch_installs_it_first(
 
     host.begin_month(MONTH + 1)  # the metapackages have followed
     assert kernel_of(name, MONTH + 1) in site.run("patch", dry_run=True).printed
+
+
+def install_kernel(host):
+    """Return the release, after the two requests that come before the drain."""
+    records = StateFiles(host)
+    updates = update.read_updates(host, records, Scope(), refreshes=True, downloads=True, is_preview=False)
+    update.install_kernel(host, records, Scope())
+    return updates["early_kernel"]
+
+
+@matrix
+def test_dpkg_works_again_after_a_kill_has_left_the_kernel_unpacked(tmp_path, monkeypatch):
+    host = make_site(tmp_path, monkeypatch, "debian").host
+    packages = set(host.packages)
+    apt_get = host.programs["apt-get"]
+
+    def only_unpack(_host, argv):
+        if "--mark-auto" not in argv or "-s" in argv:
+            return apt_get(host, argv)
+        host.shell(f"dpkg --unpack /repositories/os/linux-*{kernel_of('debian', MONTH)}*.deb")
+        raise Killed
+
+    host.programs["apt-get"] = only_unpack
+    with pytest.raises(Killed):
+        install_kernel(host)
+    assert host.real.check("dpkg", "--audit")
+
+    assert early_kernel.undo(host)["changed"]
+    assert set(host.real.installed()) <= packages
+    host.shell('apt-get check; test -z "$(dpkg --audit)"')
+
+
+@matrix
+@pytest.mark.parametrize("name", ["debian", "rocky"])
+def test_a_kernel_stays_whole_once_another_installer_has_moved_its_metapackage(tmp_path, monkeypatch, name):
+    host = make_site(tmp_path, monkeypatch, name).host
+    install_kernel(host)
+    host.update_by_hand()
+    packages = host.real.installed()
+
+    assert not early_kernel.undo(host)["changed"]
+    assert host.real.installed() == packages
+
+
+@matrix
+def test_zypper_installs_and_removes_a_kernel_that_the_prebuilt_module_fits(tmp_path):
+    host = StockHost(tmp_path, "suse")
+    host.real.enable("previous")
+    converge(host, {"version": NEW, "hold": True})
+    packages = set(host.packages)
+
+    release = install_kernel(host)
+    assert host.kernels() == [host.release, release]
+    assert {name for name, _version in set(host.packages) - packages} == {"kernel-default"}
+    assert host.modules[release][0] == NEW
+
+    assert early_kernel.undo(host)["changed"]
+    assert set(host.real.installed()) == packages

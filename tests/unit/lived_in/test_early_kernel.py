@@ -9,11 +9,16 @@ from functools import partial
 
 import pytest
 
+from tests.unit.fakes import fake_host
+from tests.unit.fakes.sweeps import sampled_params
 from tests.unit.lived_in.host import LivedInHost
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, use_prebuilt_modules
+from tests.unit.maintenance.support.clock import Killed
 
 IMAGE = f"linux-image-{NEW_KERNEL}"
+CLOSED = "Sun 03:00-03:01 UTC"
+PAUSED = "/var/lib/bcd-hostconfig/paused.json"
 MARKER = "/run/reboot-required"
 EARLY = f"install kernel {NEW_KERNEL}."
 docker = pytest.mark.parametrize("host", ["docker"], indirect=True)
@@ -138,3 +143,60 @@ def test_a_module_that_the_sites_tasks_build_fails_nothing(host, site):
 
     assert_done(site.run("patch", patch_tasks=site.task_file("build.yml", build)))
     assert host.kernels.running == NEW_KERNEL
+
+
+def crash_before(host, count):
+    """Return a hook that kills the run before the host's change of this number."""
+    host.kill_at = len(host.calls) + count
+
+    def hook(_name, perform):
+        try:
+            return perform()
+        except fake_host.Killed:
+            host.kill_at = 0
+            raise Killed from None
+
+    return hook
+
+
+@pytest.mark.slow
+@docker
+@pytest.mark.parametrize("is_open", [True, False])
+@pytest.mark.parametrize("count", sampled_params([pytest.param(it, id=str(it)) for it in range(5, 31)], 4))
+def test_after_a_kill_the_next_run_patches_the_host_or_removes_the_kernel(host, site, count, is_open):
+    publish_updates(host, driver=False)
+    packages = host.apt.versions()
+    site.run("patch", hook=crash_before(host, count))
+    assert host.kernels.running != NEW_KERNEL
+    assert host.apt.versions()["linux-generic"] == packages["linux-generic"], "the kill came after the update"
+    site.clock.sleep(3600)
+    has_outage = host.exists(PAUSED)  # which the next run ends even outside its window
+
+    run = site.run("patch", window="always" if is_open else CLOSED)
+
+    if is_open or has_outage:
+        assert_done(run)
+        assert host.kernels.running == NEW_KERNEL
+        assert host.faults() == []
+    else:
+        assert_boots_as_before(host, packages)
+
+
+@pytest.mark.slow
+@docker
+def test_a_kernel_that_has_booted_after_a_kill_stays(host, site):
+    def kill_after_installation(name, perform):
+        result = perform()
+        if name == "install_kernel":
+            raise Killed
+        return result
+
+    publish_updates(host, driver=False)
+    site.run("patch", hook=kill_after_installation)
+    site.clock.sleep(3600)
+    assert f"A real run first removes kernel {NEW_KERNEL}" in site.run("patch", dry_run=True).printed
+    host.boot()
+
+    assert_done(site.run("patch"))
+    assert host.kernels.running == NEW_KERNEL
+    assert host.apt.versions()["linux-generic"] == "6.8.0-90.91"

@@ -263,7 +263,7 @@ class RemoteHost(Journal):
 
     def remove_kernel(self, release: str, *, is_admitted: bool = True) -> Result:
         """Undo `install_kernel`. Return the logs of its `failed_builds`."""
-        self.say(f"Removing kernel {release}, because the host is not patched")
+        self.say(f"Removing kernel {release} again")
         result = self._send_leased("remove_kernel") if is_admitted else self._send("remove_kernel")
         stop_if(reason_of(result), "UpdateFailed", Effect.STOP_POOL)
         return result

@@ -61,7 +61,8 @@ def _require_working_boot(context: Context, release: str) -> None:
     if context.work.reboot.request.tasks:
         context.host.remove_kernel(release)
         return
-    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()))
+    fix = "To follow that advice, first install the kernel by hand. Then run again."
+    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()), fix)
     raise Stop(_undo_failure(context, release, blocker))
 
 

@@ -41,6 +41,8 @@ from .system import probe_all
 NICENESS = 10  # at 19, jobs that use every core would starve the build
 MODULES = re.compile(r"dkms|kmod-(?!libs)|-kmp-")  # in the name of a package that has kernel modules, or builds them
 REBOOT_FILES = (*MARKERS, "/run/reboot-required.pkgs")
+# apt also upgrades the installed packages of the same source, which on Debian include the kernel's metapackages.
+WITHOUT_SIBLINGS = ("-o", "APT::Get::Upgrade-By-Source-Package=false")
 
 
 class Installation(NamedTuple):
@@ -87,7 +89,8 @@ def _command(manager: str, packages: Sequence[Package]) -> Upgrade:
     upgrade = upgrade_for(manager)
     specs = [name_equals_version(Wanted(package.name, package.version)) for package in packages]
     if manager == "apt":
-        return upgrade._replace(action=("--no-install-recommends", "--no-remove", "--mark-auto", "install", *specs))
+        options = (*WITHOUT_SIBLINGS, "--no-install-recommends", "--no-remove", "--mark-auto")
+        return upgrade._replace(action=(*options, "install", *specs))
     if manager == "zypper":
         return upgrade._replace(action=("install", "--no-recommends", "--auto-agree-with-licenses", *specs))
     # The update itself lifts bcd's lock on the kernel, and the old kernels are gone already.

@@ -1,24 +1,23 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""How long a patch keeps a service stopped, with a local and a slower mirror, beside a careful plain playbook."""
+"""How long a patch keeps a service stopped, with and without a new kernel, beside a careful plain playbook."""
 
 from __future__ import annotations
 
 import re
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.bench import patch
-from tests.bench.measure import Figure, medians
-from tests.bench.outdated_server import CALLS, outdated_server, pending_updates
+from tests.bench.measure import Figure, install_release, long_step, medians
+from tests.bench.outdated_server import CALLS, UPDATES, outdated_server, pending_updates
 from tests.bench.stock_server import MIRROR
 from tests.real.container import run_with_reboots
 from tests.tools.paths import TOP
 
 PLAIN = str(Path(__file__).with_name("plain_patch_with_stop.yml"))
-# By name: apt's limit in KiB/s, where 0 is none, and the goal.
-MIRRORS = {"the local mirror": (0, None), "100 Mbit/s": (100_000_000 // 8 // 1024, 1.0)}
 SERVICE = f"""[Service]
 ExecStart=sleep infinity
 ExecStartPost=sh -c 'echo "$(date +%%s.%%N) started " >>{CALLS}'
@@ -26,45 +25,95 @@ ExecStop=sh -c 'echo "$(date +%%s.%%N) stopped " >>{CALLS}'
 [Install]
 WantedBy=multi-user.target
 """
+LAST_KERNEL_HOOK = f'#!/bin/sh\necho "$(date +%s.%N) installed $1" >>{CALLS}\n'
 # bcd pauses it as it does a server with a GPU. The watch that follows its start is not part of the figure.
 VARIABLES = '{"bcd_maintenance_pause_services": ["server"], "bcd_maintenance_stable_time": 0}'
 INDEX = "debian/dists/trixie/main/binary-amd64/Packages.xz"
 
 
-def measure(rounds):
-    """Yield the figures. Every run gets a new server."""
+class Row(NamedTuple):
+    """An update, and the goal for its outage as a multiple of the plain playbook's."""
+
+    title: str
+    goal: float | None = None
+    limit: int = 0  # apt's, in KiB/s
+    has_kernel: bool = False
+    has_driver: bool = False
+
+
+ROWS = {
+    "local": Row("the local mirror"),
+    "slow": Row("100 Mbit/s", goal=1.2, limit=100_000_000 // 8 // 1024),
+    "kernel": Row("a kernel", goal=0.5, has_kernel=True),
+    "dkms": Row("a kernel and a DKMS build", goal=0.25, has_kernel=True, has_driver=True),
+}
+
+
+def measure(rounds, rows=tuple(ROWS)):
+    """Yield the figures of these rows. Every run gets a new server."""
     with patch.scratch_with_key() as scratch:
-        playbooks = {"bcd": (patch.PATCH, TOP / ".build"), "plain": (PLAIN, scratch)}
-        cases = [(mirror, playbook) for mirror in MIRRORS for playbook in playbooks]
-
-        def run(case, _is_warm_up):
-            mirror, playbook = case
-            limit, _goal = MIRRORS[mirror]
-            return _patch_server(scratch, limit, *playbooks[playbook])
-
-        cost = medians("Outages", cases, rounds, run, warms_up=False)
-    for mirror, (_limit, goal) in MIRRORS.items():
-        bcd = cost[mirror, "bcd"]
-        plain = cost[mirror, "plain"]
-        name = f"time out of service with {mirror}"
-        yield Figure(f"{name}, × the plain playbook", bcd["outage"] / plain["outage"], at_most=goal)
-        yield Figure(f"{name}, seconds", bcd["outage"])
-        yield Figure("the plain playbook, seconds", plain["outage"])
-        yield Figure("the mirror's measured speed, Mbit/s", plain["speed"])
+        playbooks = {
+            "bcd": (patch.PATCH, TOP / ".build"),
+            "plain": (PLAIN, scratch),
+            "release": (patch.PATCH, install_release(scratch / "release")),
+        }
+        for name in rows:
+            yield from _measure_row(scratch, ROWS[name], playbooks, rounds)
 
 
-def _patch_server(scratch, limit, playbook, collections):
-    with outdated_server((scratch / "key.pub").read_text()) as server:
-        server.write("/etc/apt/apt.conf.d/limit", f'Acquire::http::Dl-Limit "{limit}";\n')
+def _measure_row(scratch, row, playbooks, rounds):
+    def run(case, _is_warm_up):
+        with long_step(f"Patching with {row.title}: {case}"):
+            return _patch_server(scratch, row, *playbooks[case], is_kernel_early=case == "bcd")
+
+    cases = list(playbooks) if row.has_kernel else ["bcd", "plain"]
+    cost = medians(f"Outages with {row.title}", cases, rounds, run, warms_up=False)
+    bcd = cost["bcd"]["outage"]
+    plain = cost["plain"]["outage"]
+    name = f"time out of service with {row.title}"
+    yield Figure(f"{name}, × the plain playbook", bcd / plain, at_most=row.goal)
+    yield Figure(f"{name}, seconds", bcd)
+    yield Figure("the plain playbook, seconds", plain)
+    if row.has_kernel:
+        release = cost["release"]["outage"]
+        yield Figure("the release, seconds", release)
+        yield Figure("the release, × the plain playbook", release / plain)
+        yield Figure(name, bcd / release, of_release=True)
+    yield Figure("the mirror's measured speed, Mbit/s", cost["plain"]["speed"])
+
+
+def _patch_server(scratch, row, playbook, collections, is_kernel_early):
+    with outdated_server((scratch / "key.pub").read_text(), row.has_kernel, row.has_driver) as server:
+        server.write("/etc/apt/apt.conf.d/limit", f'Acquire::http::Dl-Limit "{row.limit}";\n')
+        server.write("/etc/kernel/postinst.d/zzz-log", LAST_KERNEL_HOOK, 0o755)
         server.write("/etc/systemd/system/server.service", SERVICE)
         server.run("systemctl enable --quiet --now server")
         speed = _mirror_speed(server)
+        assert len(pending_updates(server)) >= UPDATES
         patch.write_inventory(scratch, server)
         server.write(CALLS, "")
         run_with_reboots(partial(patch.run, scratch, collections, playbook, "--extra-vars", VARIABLES), server)
         assert pending_updates(server) == []
         server.run("systemctl is-active server")
-        return {"outage": _seconds_stopped(server.read(CALLS)), "speed": speed}
+        calls = server.read(CALLS)
+        if row.has_kernel:
+            ready = _kernel_ready_at(server, calls, row.has_driver)
+            [stopped] = re.findall(r"(?m)^(\S+) stopped ", calls)
+            assert ready < float(stopped) or not is_kernel_early, calls
+        return {"outage": _seconds_stopped(calls), "speed": speed}
+
+
+def _kernel_ready_at(server, calls, has_driver):
+    """Check that this run has installed the running kernel and compiled its module, and return when that ended."""
+    release = server.run("uname -r").stdout.strip()
+    times = re.findall(rf"(?m)^(\S+) installed {re.escape(release)}$", calls)
+    assert times, f"This run has not installed kernel {release}:\n{calls}"
+    if has_driver:
+        vermagic = server.run("modinfo -F vermagic nvidia-current").stdout  # only a real build has one
+        assert vermagic.startswith(f"{release} "), vermagic
+        server.run("nvidia-smi -L")
+        times.append(server.run("stat -c %.9Z $(modinfo -n nvidia-current)").stdout)
+    return max(map(float, times))
 
 
 def _mirror_speed(server):

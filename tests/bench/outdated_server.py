@@ -15,7 +15,7 @@ import shutil
 from contextlib import contextmanager
 from urllib.parse import unquote
 
-from tests.bench import stock_server
+from tests.bench import kernel_server, stock_server
 from tests.real import code_cache, install
 from tests.real.container import SHUTDOWN, Container, wait_until
 
@@ -31,10 +31,11 @@ LOGGED = {
 LOGGER = '#!/bin/sh\necho "$(date +%s.%N) ${{0##*/}} $*" >>{log}\nexec {program} "$@"\n'
 
 
-def _outdated_status():
-    """Return dpkg's database with a lower version for the first packages on whose version no other depends."""
-    status = (stock_server.root() / STATUS).read_text()
-    installed = re.findall(r"(?ms)^Package: (\S+)$.*?^Version: (\S+)$", status)
+def _outdated_status(root):
+    """Return dpkg's database with a lower version for the first stock packages on whose version no other depends."""
+    status = (root / STATUS).read_text()
+    stock = (stock_server.root() / STATUS).read_text()
+    installed = re.findall(r"(?ms)^Package: (\S+)$.*?^Version: (\S+)$", stock)
     free = [(name, version) for name, version in installed if f" {version})" not in status]
     for name, version in free[:UPDATES]:
         entry = rf"(?ms)^Package: {re.escape(name)}$.*?^Version: {re.escape(version)}$"
@@ -63,11 +64,18 @@ def pending_updates(server):
 
 
 @contextmanager
-def outdated_server(public_key):
-    """Start a server with a fresh package index, on which the account `bench` has this ssh key, and sudo."""
-    status = _outdated_status()
+def outdated_server(public_key, has_kernel=False, has_driver=False):
+    """Start a server with a fresh package index, on which the account `bench` has this ssh key, and sudo.
+
+    With `has_kernel` its update has a new kernel too, for which DKMS builds NVIDIA's module if it `has_driver`.
+    """
+    layers = kernel_server.layers(has_driver) if has_kernel else [stock_server.root()]
+    status = _outdated_status(layers[0])
     binds = {"/srv/mirror": _mirror(status), f"{code_cache.SITE}/compiled.pth": os.devnull}
-    with Container(root=str(stock_server.root()), binds=binds) as server:
+    container = kernel_server.KernelServer(layers, binds) if has_kernel else Container(root=str(layers[0]), binds=binds)
+    with container as server:
+        if has_driver:
+            kernel_server.add_gpu(server)
         server.write(f"/{STATUS}", status)
         server.run(stock_server.START, stdin=public_key)
         wait_until(lambda: server.run("ss -Hltn sport 8000").stdout, "the mirror")

@@ -23,6 +23,7 @@ def main():
     parser.add_argument("--release", action="store_true", help="only compare the costs with the newest release's")
     parser.add_argument("--first", action="store_true", help="only measure a first converge")
     parser.add_argument("--patch", action="store_true", help="only measure a patch")
+    parser.add_argument("--outages", nargs="+", choices=outage.ROWS, help="only measure these outages of a patch")
     options = parser.parse_args()
     if os.geteuid():
         sys.exit("The benchmark makes namespaces and control groups, so it has to run as root.")
@@ -30,6 +31,8 @@ def main():
         return report(fleet.measure_scale())
     if options.first:
         return report(first_converge.measure(options.rounds))
+    if options.outages:
+        return report(outage.measure(options.rounds, options.outages))
     of_patch = [patch.measure, outage.measure]
     parts = [fleet.measure_against_release]
     if options.patch:

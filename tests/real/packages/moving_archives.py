@@ -99,10 +99,11 @@ def transitional_packages(month):
 def _debian(month):
     release = kernel_of("debian", month)
     build = f"6.12.{_kernel_number(month)}-1"
-    yield Deb(f"linux-image-{release}", build)
+    source = {"Source": "linux"}  # apt upgrades the packages of one source together
+    yield Deb(f"linux-image-{release}", build, fields=source)
     yield Deb(f"linux-headers-{release}", build, f"linux-image-{release} (= {build})")
     for part in ("image", "headers"):
-        yield Deb(f"linux-{part}-amd64", build, f"linux-{part}-{release} (= {build})")
+        yield Deb(f"linux-{part}-amd64", build, f"linux-{part}-{release} (= {build})", fields=source)
 
 
 def _nvidia_for_debian(version):

@@ -13,7 +13,9 @@ from tests.unit.fakes import fake_host
 from tests.unit.fakes.sweeps import sampled_params
 from tests.unit.lived_in.host import LivedInHost
 from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, use_prebuilt_modules
+from tests.unit.lived_in.workstation import Workstation
 from tests.unit.maintenance.support.clock import Killed
 
 IMAGE = f"linux-image-{NEW_KERNEL}"
@@ -143,6 +145,46 @@ def test_a_module_that_the_sites_tasks_build_fails_nothing(host, site):
 
     assert_done(site.run("patch", patch_tasks=site.task_file("build.yml", build)))
     assert host.kernels.running == NEW_KERNEL
+
+
+@pytest.mark.slow
+@slurm
+def test_the_undo_leaves_another_installers_request_for_a_reboot(host, site):
+    def update_libc_during_drain(name, perform):
+        if name == "slurm_node drained":
+            host.put(MARKER, "*** System restart required ***\n")
+        return perform()
+
+    publish_updates(host, driver=False)
+    host.sleep = partial(LivedInHost.sleep, host)
+    site.run("patch", hook=update_libc_during_drain)
+
+    assert IMAGE not in host.apt.versions()
+    assert host.exists(MARKER)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_bad", [True, False])
+def test_only_the_canary_builds_a_kernel_until_it_has_passed(monkeypatch, tmp_path, is_bad):
+    hosts = {name: Workstation() for name in ("gpu-01", "gpu-02", "gpu-03")}
+    for host in hosts.values():
+        publish_updates(host, driver=False)
+        host.kernels.failing_builds = {NEW_KERNEL} if is_bad else set()
+    events = []
+
+    def hook(name, perform):
+        if name in ("install_kernel", "reboot"):
+            events.append(name)
+        return perform()
+
+    run = Pool("gpus", hosts, monkeypatch, tmp_path).run("patch", max_unavailable=3, hook=hook)
+
+    assert run.has_failed == is_bad
+    if is_bad:
+        assert events == ["install_kernel"]
+    else:
+        assert events[:2] == ["install_kernel", "reboot"]
+        assert events.count("install_kernel") == 3
 
 
 def crash_before(host, count):

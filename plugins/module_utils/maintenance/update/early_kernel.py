@@ -106,15 +106,15 @@ def install(host: Host, installation: Installation, removals: Sequence[Change]) 
         release=installation.release,
         packages=[{"name": package.name, "version": package.version} for package in installation.packages],
         default=next_kernel(host) or "",
-        markers=[path for path in REBOOT_FILES if not host.exists(path)],
+        markers=_absent_markers(host),
     )
     FILE.save(host, record)
     command = installation.command
     step = run(command.command, f"Install kernel {record.release}", ok=command.ok, timeout=TIMEOUT)
-    with _without_markers(host, record):
+    with _without_markers(host, record.markers):
         host.act(step._replace(niceness=NICENESS))
     changes = changes_between(before, installed_by_architecture(host, probe_all(host)))
-    FILE.save(host, record._replace(changes=[*changes, *removals]))
+    FILE.save(host, record._replace(markers=[], changes=[*changes, *removals]))
 
 
 def undo(host: Host) -> dict[str, object]:
@@ -130,7 +130,7 @@ def undo(host: Host) -> dict[str, object]:
     packages = _present_packages(host, manager, record)
     is_removable = running_release(host) != record.release and _can_remove(host, manager, packages)
     if is_removable:
-        with _without_markers(host, record):
+        with _without_markers(host, [*record.markers, *_absent_markers(host)]):
             _remove(host, manager, packages, record)
     FILE.save(host, None)
     return {"changed": is_removable, "failed_builds": logs}
@@ -163,11 +163,15 @@ def _remove(host: Host, manager: str, packages: Sequence[Package], record: Early
         host.act(run(("grubby", "--set-default", image), f"Make kernel {record.default} the default again"))
 
 
+def _absent_markers(host: Host) -> list[str]:
+    return [path for path in REBOOT_FILES if not host.exists(path)]
+
+
 @contextmanager
-def _without_markers(host: Host, record: EarlyKernel) -> Iterator[None]:
+def _without_markers(host: Host, paths: Sequence[str]) -> Iterator[None]:
     """Remove a kernel's request for a reboot, on which unattended-upgrades or kured would act."""
     try:
         yield
     finally:
-        for path in filter(host.exists, record.markers):
+        for path in filter(host.exists, paths):
             host.apply(remove(path, f"Remove {path}"))

@@ -26,7 +26,7 @@ class EarlyKernel(NamedTuple):
     release: str
     packages: Sequence[Fields]  # the name and the version of each new one
     default: str  # the kernel that was to boot next, or "" if that is unknown
-    markers: Sequence[str]  # the files that ask for a reboot, and that the host did not have
+    markers: Sequence[str]  # the files that ask for a reboot, while they may be the kernel's own
     changes: Sequence[Change] = ()
 
 

@@ -71,6 +71,11 @@ class Work:
         self.read = self.written = self.reads = self.changes = self.programs = 0
 
 
+def _stat(_host: Any, argv: tuple[str, ...]) -> Answer:
+    """stat -c FORMAT -- PATH..., for files of root's group."""
+    return Answer(0, "".join(argv[2].replace("%g", "0").replace("%n", path) + "\n" for path in argv[4:]))
+
+
 class BenchHost(GpuHost):
     """Eight GPUs or so, their vendor's specification, systemd with slices; `work` counts what passes do."""
 
@@ -84,6 +89,7 @@ class BenchHost(GpuHost):
         add_slices(self)
         self.put("/proc/meminfo", MEMORY.format(MEMORY_MIB * 1024))
         describe(self)
+        self.programs["stat"] = _stat
 
     def sync(self) -> None:
         """The GPUs never change here."""

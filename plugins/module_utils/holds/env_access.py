@@ -8,7 +8,7 @@ A write leaves the file to root, and the group follows in a step of its own. So 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from stat import S_IROTH
 
 from ..engine.host import Host
@@ -33,11 +33,18 @@ def env_mode(text: str) -> int:
     return PRIVATE_MODE if parse_assigned_env(text) else PUBLIC_MODE
 
 
-def read_env_access(host: Host, allocations: Iterable[str]) -> EnvAccess:
-    """Return the group for private env files, and the one that these allocations' files have. Raises StepFailed."""
+def read_env_access(host: Host, allocations: Sequence[str]) -> EnvAccess:
+    """Return the group for private env files, and the one that these allocations' files have. Raises StepFailed.
+
+    One query finds the files that have that group. Check mode can predict only the query of a single file.
+    """
     gid = _read_wanted_gid(host)
-    answers = {allocation: host.ask(_gid_query(allocation)) for allocation in allocations}
-    return EnvAccess(gid, {allocation: answer.out.strip() for allocation, answer in answers.items() if not answer.rc})
+    lines: set[str] = set()
+    if len(allocations) > 1:
+        lines.update(host.ask(("stat", "-c", "%g %n", "--", *map(env_path, allocations))).out.splitlines())
+    current = {allocation: gid for allocation in allocations if f"{gid} {env_path(allocation)}" in lines}
+    answers = {allocation: host.ask(_gid_query(allocation)) for allocation in allocations if allocation not in current}
+    return EnvAccess(gid, current | {name: answer.out.strip() for name, answer in answers.items() if not answer.rc})
 
 
 def _read_wanted_gid(host: Host) -> str:

@@ -144,7 +144,10 @@ def add_groups(host: FakeHost, **groups: int) -> Callable[[str], int]:
         return Answer(0, "")
 
     def stat(_host: FakeHost, argv: tuple[str, ...]) -> Answer:
-        return Answer(0, f"{group_of(argv[-1])}\n") if argv[-1] in host.files else Answer(1, "")
+        paths = argv[argv.index("--") + 1 :]
+        found = [path for path in paths if path in host.files]
+        lines = (argv[2].replace("%g", str(group_of(path))).replace("%n", path) for path in found)
+        return Answer(int(len(found) < len(paths)), "".join(f"{line}\n" for line in lines))
 
     host.programs.update(getent=getent, chgrp=chgrp, stat=stat)
     return group_of

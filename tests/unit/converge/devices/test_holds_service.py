@@ -264,6 +264,20 @@ def test_only_root_and_dockers_group_can_read_an_env_also_after_a_boot(host, opt
         host.services.boot()
 
 
+def test_one_program_reads_the_groups_of_all_env_files_and_finds_a_wrong_one(host):
+    group_of = add_groups(host, docker=990)
+    holds = (HOLD, assign("b", OTHER, env=["TOKEN=b"]))
+    run(host, *holds)
+    host.asked.clear()
+    assert not run(host, *holds)["changed"]
+    assert len({argv for argv in host.asked if argv[0] == "stat"}) == 1
+
+    host.files[ENV] = host.files[ENV]._replace()  # a new file, which belongs to root's group
+    assert run(PredictedHost(host), *holds)["changed"]
+    assert run(host, *holds)["changed"]
+    assert group_of(ENV) == 990
+
+
 def test_root_names_another_group_which_must_exist(host):
     group_of = add_groups(host, docker=990)
     run(host, HOLD)

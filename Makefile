@@ -329,6 +329,10 @@ rollout-scale: $(VENV)/.develop  ## As root: roll a bad and a good driver out to
 bench-holds: $(VENV)/.develop  ## Measure passes over 96, 384 and 1,000 assignments, and check that the cost grows linearly
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side holds
 
+.PHONY: bench-additions
+bench-additions: $(VENV)/.develop  ## Measure ten tasks that each add a sysctl or a hold, on a host with few and one with many
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.additions
+
 .PHONY: bench-tenants
 bench-tenants: $(VENV)/.develop  ## As root: measure reading the tenants of a host with 5,000 processes and 250 pods
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side tenants

@@ -15,6 +15,7 @@ MAX_QUOTED = 600  # characters of one stream or log
 INDENT = "    "
 SOURCE_IN = "the source in"  # precedes the file of a package source that has failed
 PACKAGE_ERROR = re.compile(r"dpkg: error processing |error: ", re.IGNORECASE)  # of dpkg and of rpm
+DISK_FULL = "No space left on device"
 BUILD_LOG = re.compile(r"[Cc]onsult (/var/lib/dkms/(?:\w[\w.+~-]*/)+make\.log) for more information")
 # "dkms", "nvidia-open 580.95.05-1" or "kubelet at 1.34.1-1.1"
 LIST_ITEM = r"\w[\w.+:-]*(?: (?:at )?\d[\w.+:~^-]*)?"
@@ -24,10 +25,12 @@ LONG_LIST = rf"(?<!\S){LIST_ITEM}(?:, {LIST_ITEM}){{3,}}(?:,| and) {LIST_ITEM}"
 def failure_lines(out: str, err: str, read: Callable[[str], str]) -> list[str]:
     """Return the last lines of the standard error, or else of the standard output.
 
-    A package manager prints its verdict on the first and the cause on the second, so that cause is quoted too. So is
-    the first error in a build log that DKMS names, which `read` returns.
+    A package manager prints its verdict on the first and the cause on the second, so that cause is quoted too. So are
+    a full disk, and the first error in a build log that DKMS names, which `read` returns.
     """
     lines = [*_first_package_error(out), *last_lines(err)] if err.strip() else last_lines(out)
+    if not any(DISK_FULL in line for line in lines):
+        lines[:0] = last_lines(next((line for line in f"{err}\n{out}".splitlines() if DISK_FULL in line), ""))
     log = BUILD_LOG.search(f"{out}\n{err}")
     if log:
         cause = _first_build_error(read(log[1]))

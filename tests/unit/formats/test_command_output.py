@@ -66,3 +66,9 @@ def test_only_a_long_list_is_shortened(text: str, short: str) -> None:
 
 def test_ordinary_output_is_not_quoted_beside_an_error() -> None:
     assert quoted("Reading package lists...\n", "E: no space\n", {}.__getitem__) == "E: no space"
+
+
+def test_a_full_disk_is_quoted_although_later_errors_bury_it():
+    cause = "zstd: error 70 : Write error : cannot write block : No space left on device"
+    later = "".join(f"dpkg: dependency problems prevent configuration of package-{number}\n" for number in range(20))
+    assert failure_lines("", f"{cause}\n{later}", lambda _path: "")[0] == cause

@@ -29,7 +29,7 @@ from ...system.packages import dnf
 from ...system.packages.apt import CONFIGURE
 from ...system.packages.backends import backend_for
 from ...system.packages.inventory import installed_by_architecture
-from ...system.packages.kernels import kernel_releases, number_in, removal_command
+from ...system.packages.kernels import keep_all_kernels, kernel_releases, number_in, removal_command
 from ...system.packages.model import Package, Packages, Transaction, Wanted, name_equals_version
 from ...system.packages.probe import query_database
 from ...system.packages.upgrade import TIMEOUT, Upgrade, upgrade_for
@@ -94,7 +94,7 @@ def _command(manager: str, packages: Sequence[Package]) -> Upgrade:
     if manager == "zypper":
         return upgrade._replace(action=("install", "--no-recommends", "--auto-agree-with-licenses", *specs))
     # The update itself lifts bcd's lock on the kernel, and the old kernels are gone already.
-    options = (*WITHOUT_EXCLUDES[manager], "--setopt=installonly_limit=0", "--setopt=install_weak_deps=False")
+    options = (*WITHOUT_EXCLUDES[manager], *keep_all_kernels(manager).options, "--setopt=install_weak_deps=False")
     specs = [dnf.spec(package.name, package.version) for package in packages]
     return upgrade._replace(action=(*upgrade.keep_cache, *options, "install", *specs))
 

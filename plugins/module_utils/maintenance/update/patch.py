@@ -19,7 +19,7 @@ from ...system.maintenance.early_kernel import FILE as EARLY_KERNEL
 from ...system.maintenance.updates import KERNEL_LOCK, SITE, Change, LeftOut, Scope, Updates
 from ...system.packages.backends import backend_for
 from ...system.packages.inventory import installed_by_architecture
-from ...system.packages.kernels import OldKernels, remove_old_kernels
+from ...system.packages.kernels import OldKernels, keep_all_kernels, remove_old_kernels
 from ...system.packages.model import Package, Packages, Transaction, combined
 from ...system.packages.overrides import RefreshedHost, private_folder, private_index
 from ...system.packages.probe import query_database
@@ -213,9 +213,10 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
     of_driver = explain_driver(resolver, updates["versions"]["driver"], driver.left_out, omits=bool(left_out))
     updates["left_out"] = [*left_out, *of_driver, *kernels_set_aside(host, updates["versions"]["kernel"])]
     updates["warnings"] += warn_of_unmatched(resolver, offered, scope.exclude)
-    old_kernels = find_old_kernels(host, observed, whole, scope.exclude)
     if host.exists(EARLY_KERNEL.path):  # beside that kernel, one more would count as old than the preview has named
-        old_kernels = old_kernels._replace(packages=())
+        old_kernels = keep_all_kernels(observed.manager)
+    else:
+        old_kernels = find_old_kernels(host, observed, whole, scope.exclude)
     return _Forecast(old_kernels, driver, upgrade, whole, updates)
 
 

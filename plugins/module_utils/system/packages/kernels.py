@@ -44,6 +44,11 @@ def kernel_releases(observed: Packages, packages: Iterable[Package]) -> set[str]
     return {kernel_release(package, observed) for package in packages if KERNELS.fullmatch(package.name)}
 
 
+def keep_all_kernels(manager: str) -> OldKernels:
+    """Only dnf removes kernels by itself."""
+    return OldKernels((), ("--setopt=installonly_limit=0",) if manager in ("dnf", "dnf5") else ())
+
+
 def unused_kernels(
     host: Host, observed: Packages, update: Transaction, must_stay: Callable[[Package], bool]
 ) -> OldKernels:
@@ -56,7 +61,7 @@ def unused_kernels(
     kept = {package.version for package in update.removed_builds if must_stay(package)}
     old = [it for it in update.removed_builds if it.name.startswith("kernel") and it.version not in kept]
     if kept:
-        return OldKernels(old, () if observed.manager == "zypper" else ("--setopt=installonly_limit=0",))
+        return keep_all_kernels(observed.manager)._replace(packages=old)
     modules = [it for it in update.removed_builds if re.search(r"^kmod-.*\d\.\d|-kmp-", it.name)]
     return OldKernels([*old, *modules] if old else ())
 

@@ -73,7 +73,7 @@ def hostile_page() -> str:
 
 def seen(text: str) -> str:
     """The text as the page writes it: what would turn it around, or that a browser would swallow, by its number."""
-    return "".join(f"\\u{ord(char):04x}" if char in "\u0085\u202e" else char for char in text)
+    return text.translate({0x85: r"\x85", 0x2028: r"\u2028", 0x2029: r"\u2029", 0x202E: r"\u202e"})
 
 
 def test_hostile_strings_are_rendered_as_text(open_page: OpenPage) -> None:

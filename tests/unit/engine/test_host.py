@@ -152,7 +152,7 @@ def _says(path: Path, word: bytes) -> bool:
 def test_a_run_step_times_out_after_20_minutes(monkeypatch: pytest.MonkeyPatch) -> None:
     given = []
 
-    def spawn(_host: Host, argv: tuple[str, ...], timeout: float, _stdin: str) -> Answer:
+    def spawn(_host: Host, argv: tuple[str, ...], timeout: float, *_more: object) -> Answer:
         given.append((argv, timeout))
         return Answer(0, "")
 
@@ -160,6 +160,12 @@ def test_a_run_step_times_out_after_20_minutes(monkeypatch: pytest.MonkeyPatch) 
     Host().apply(run(("apt-get", "update"), "update"))
     Host().apply(run(("quick",), "be quick", timeout=5))
     assert given == [(("apt-get", "update"), 20 * 60), (("quick",), 5)]
+
+
+@pytest.mark.real_machine
+def test_a_run_step_has_its_niceness() -> None:
+    step = run(("sh", "-c", "read line; nice"), "Print the niceness", stdin="\n")
+    assert Host().act(step._replace(niceness=19)).out == "19\n"
 
 
 def test_a_failed_step_quotes_its_command_and_output() -> None:

@@ -30,11 +30,6 @@ def test_status_and_output_are_returned() -> None:
     assert sh("printf 'a\\377b'").out == "a\ufffdb"
 
 
-def test_a_child_of_the_program_has_its_niceness() -> None:
-    answer = process.run_program("/bin/sh", ("sh", "-c", "read line; nice"), 20, "\n", {"PATH": "/usr/bin:/bin"}, 19)
-    assert answer.out == "19\n"
-
-
 def test_large_input_and_output_do_not_deadlock() -> None:
     assert sh("cat", stdin=MUCH) == Answer(0, MUCH)
     assert sh("cat >&2", stdin=MUCH) == Answer(0, "", MUCH)

@@ -43,6 +43,7 @@ MODULES = re.compile(r"dkms|kmod-(?!libs)|-kmp-")  # in the name of a package th
 REBOOT_FILES = (*MARKERS, "/run/reboot-required.pkgs")
 # apt also upgrades the installed packages of the same source, which on Debian include the kernel's metapackages.
 WITHOUT_SIBLINGS = ("-o", "APT::Get::Upgrade-By-Source-Package=false")
+APT_OPTIONS = (*WITHOUT_SIBLINGS, "--no-install-recommends", "--no-remove", "--mark-auto")
 
 
 class Installation(NamedTuple):
@@ -89,8 +90,7 @@ def _command(manager: str, packages: Sequence[Package]) -> Upgrade:
     upgrade = upgrade_for(manager)
     specs = [name_equals_version(Wanted(package.name, package.version)) for package in packages]
     if manager == "apt":
-        options = (*WITHOUT_SIBLINGS, "--no-install-recommends", "--no-remove", "--mark-auto")
-        return upgrade._replace(action=(*options, "install", *specs))
+        return upgrade._replace(action=(*APT_OPTIONS, "install", *specs))
     if manager == "zypper":
         return upgrade._replace(action=("install", "--no-recommends", "--auto-agree-with-licenses", *specs))
     # The update itself lifts bcd's lock on the kernel, and the old kernels are gone already.

@@ -17,7 +17,17 @@ from pathlib import Path
 
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
-from tests.bench.measure import ROLE, Figure, install_release, long_step, medians, progress, run_playbook, write_play
+from tests.bench.measure import (
+    ROLE,
+    Figure,
+    input_of_release,
+    install_release,
+    long_step,
+    medians,
+    progress,
+    run_playbook,
+    write_play,
+)
 from tests.kubelet.grpc_server import Server
 from tests.sim import twelve_units
 from tests.sim.machine import put
@@ -166,7 +176,7 @@ def _fleet(tree_count, with_release=False):
             prefix = ["sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller"))]
             groups.reset_peak("controller")
             before = {group: groups.cpu(group) for group in GROUPS}
-            with _own_input(trees, version):
+            with input_of_release(trees if version == RELEASE else ()):
                 seconds = run_playbook(scratch, arguments, settings, is_warm_up, prefix)
             for tree in trees:
                 replay.check(tree)
@@ -185,21 +195,6 @@ def _fleet(tree_count, with_release=False):
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))
         yield scratch, run
-
-
-@contextmanager
-def _own_input(trees, version):
-    """Give the release an asked.json of its own, because it refuses one in a newer format."""
-    paths = [Path(tree, "var/lib/bcd-hostconfig/asked.json") for tree in trees if version == RELEASE]
-    for path in paths:
-        path.rename(path.with_suffix(".checkout"))
-        if path.with_suffix(".release").exists():
-            path.with_suffix(".release").rename(path)
-    yield
-    for path in paths:
-        if path.exists():
-            path.rename(path.with_suffix(".release"))
-        path.with_suffix(".checkout").rename(path)
 
 
 @contextmanager

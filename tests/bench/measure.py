@@ -93,6 +93,21 @@ def install_release(folder, *more):
     return str(folder)
 
 
+@contextmanager
+def input_of_release(trees):
+    """Give the release an asked.json of its own on these hosts, because it refuses one in a newer format."""
+    paths = [Path(tree, "var/lib/bcd-hostconfig/asked.json") for tree in trees]
+    for path in paths:
+        path.rename(path.with_suffix(".checkout"))
+        if path.with_suffix(".release").exists():
+            path.with_suffix(".release").rename(path)
+    yield
+    for path in paths:
+        if path.exists():
+            path.rename(path.with_suffix(".release"))
+        path.with_suffix(".checkout").rename(path)
+
+
 def write_play(path, tasks):
     path.write_text(json.dumps([{"hosts": "all", "gather_facts": False, "tasks": tasks}]))
     return str(path)

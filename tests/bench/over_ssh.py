@@ -16,7 +16,16 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.bench.measure import ROLE, Figure, install_release, medians, progress, run_playbook, write_play
+from tests.bench.measure import (
+    ROLE,
+    Figure,
+    input_of_release,
+    install_release,
+    medians,
+    progress,
+    run_playbook,
+    write_play,
+)
 from tests.real import install
 from tests.real.systemd.gpu_container import DEVICES, UUID
 from tests.real.systemd.nvidia_packages import PROGRAMS
@@ -169,7 +178,8 @@ def _measure_inside(root, scratch, rounds):
         (scratch / "spec.json").write_text(json.dumps(spec))
         given = {**settings, **released} if variant == "released" else settings
         before = _loopback_bytes()
-        seconds = run_playbook(scratch, {**short, **long}[case], given, is_warm_up or name in ("bind", "unbind"))
+        with input_of_release([scratch / "root"] if variant == "released" else ()):
+            seconds = run_playbook(scratch, {**short, **long}[case], given, is_warm_up or name in ("bind", "unbind"))
         if name == "bind":
             status = json.loads((scratch / "bcd-status/host.json").read_bytes())
             assert status["sections"]["devices"]["bound"] == ["job_1"], status

@@ -239,6 +239,9 @@ def test_a_kernel_that_has_booted_after_a_kill_stays(host, site):
     assert f"A real run first removes kernel {NEW_KERNEL}" in site.run("patch", dry_run=True).printed
     host.boot()
 
-    assert_done(site.run("patch"))
+    run = site.run("patch")
+
+    assert_done(run)
+    assert f"kernel {NEW_KERNEL} stays installed" in run.printed
     assert host.kernels.running == NEW_KERNEL
     assert host.apt.versions()["linux-generic"] == "6.8.0-90.91"

@@ -118,13 +118,13 @@ def install(host: Host, installation: Installation, removals: Sequence[Change]) 
 
 
 def undo(host: Host) -> dict[str, object]:
-    """Remove the recorded kernel. Return whether that has `changed` the host, and the `failed_builds`' logs.
+    """Remove the recorded kernel. Return `changed`, whether it `is_kept`, and the logs of its `failed_builds`.
 
     A kernel that has booted since, or that another installer has made a package depend on, stays. Raises StepFailed.
     """
     record = FILE.read(host)
     if record is None:
-        return {"changed": False, "failed_builds": []}
+        return {"changed": False, "is_kept": False, "failed_builds": []}
     logs = [log for source in dkms_sources(host) if (log := failed_dkms_log(host, record.release, source))]
     manager = probe_all(host).manager
     packages = _present_packages(host, manager, record)
@@ -133,7 +133,7 @@ def undo(host: Host) -> dict[str, object]:
         with _without_markers(host, [*record.markers, *_absent_markers(host)]):
             _remove(host, manager, packages, record)
     FILE.save(host, None)
-    return {"changed": is_removable, "failed_builds": logs}
+    return {"changed": is_removable, "is_kept": host.exists(f"/boot/vmlinuz-{record.release}"), "failed_builds": logs}
 
 
 def _present_packages(host: Host, manager: str, record: EarlyKernel) -> list[Package]:

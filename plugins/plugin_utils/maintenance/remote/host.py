@@ -262,10 +262,12 @@ class RemoteHost(Journal):
         stop_if(reason_of(self._send_leased("install_kernel", scope=scope._asdict())), "UpdateFailed")
 
     def remove_kernel(self, release: str, *, is_admitted: bool = True) -> Result:
-        """Undo `install_kernel`. Return the logs of its `failed_builds`."""
+        """Undo `install_kernel`. Return whether the kernel `is_kept`, and the logs of its `failed_builds`."""
         self.say(f"Removing kernel {release} again")
         result = self._send_leased("remove_kernel") if is_admitted else self._send("remove_kernel")
         stop_if(reason_of(result), "UpdateFailed", Effect.STOP_POOL)
+        if result["is_kept"]:
+            self.say(f"Warning: kernel {release} stays installed. It may be running, or another package may need it.")
         return result
 
     def install_updates(self, scope: Scope) -> Updates:

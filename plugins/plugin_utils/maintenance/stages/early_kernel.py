@@ -77,7 +77,10 @@ def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
         fix = "If the kernel needs a newer driver, roll that out first. Otherwise fix the cause, and run again."
         failure = Blocker(UPDATE_FAILED, Effect.STOP_POOL, cause, fix)
     exclusion = advise_exclusion(release, has_debs=context.start.boot.has_debs)
-    failure = failure.with_outage(f"The host has stayed in service, and has no kernel {release}.")
+    state = f"and has no kernel {release}"
+    if removal["is_kept"]:
+        state = f"but still has kernel {release}. Run doctor before any reboot"
+    failure = failure.with_outage(f"The host has stayed in service, {state}.")
     return failure.with_effect(Effect.STOP_POOL).with_fix(f"To patch without that kernel, {exclusion}.")
 
 

@@ -382,7 +382,12 @@ breaking_changes:
 removed_features:
   - >-
     Filter plugins - the collection has no public filter any more, and the manual taught none. Calling one fails with a
-    message that names its successor, if it has one. Inventories that AWX has synced from a FleetConfig keep working.
+    message that names its successor, if it has one. Removed are ``awx_problem``, ``awx_step``, ``fleet_report``,
+    ``fleet_report_page``, ``from_host_section``, ``hosts_that_hold``, ``layout_waits``, ``plan_verdict``,
+    ``reboot_elsewhere``, ``reboot_end``, ``reboot_plan``, ``reboot_stays_up``, ``reboot_turns``, ``rollout_assess``,
+    ``rollout_obstacle``, ``rollout_pass``, ``rollout_plan``, ``rollout_report``, ``signed_body``, ``to_host_section``
+    and ``unit_tags``. ``host_units`` is private and has lost its argument ``frozen_layout``, but its name still
+    resolves, so inventories that AWX has synced from a FleetConfig keep working.
   - >-
     Lookup plugins - ``check_vars``, ``program``, ``role_var`` and ``rollout_options`` are removed, and ``host_labels``
     is private and has lost its option ``needed``. ``converge_units`` is the only public lookup.

@@ -397,6 +397,8 @@ removed_features:
     host_intent and host_reapply modules - verify a signed spec with ``host_plan``, or with ``cdi_holds`` in check mode.
     After a reboot, converge the host; the playbook ``reboot`` applies the waiting units itself.
   - >-
+    rollout_state module - the results ``rollback_note`` and ``units``, which only its removed states returned.
+  - >-
     bcd_converge role - ``bcd_converge_mode``. All units converge in one pass, and ``tasks`` is refused. Delete the
     variable.
   - >-

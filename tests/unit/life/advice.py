@@ -21,6 +21,7 @@ ELSEWHERE = re.compile(r"for (gpu-\d+), run the playbook from another machine, o
 PARAGRAPH = re.compile(r"(?m)^\S.*(?:\n +.*)*")
 
 CONSENT = re.compile(r"or set (bcd_rollout_remove_units)=true")
+REMOVAL = re.compile(r"others that fit, or set ([-a-z]+): (?:absent|unmanaged)")
 ROLLBACK_VERSION = re.compile(r"(gpu-\d+): A host never accepts .*? has version: (\S+)")
 # A host's own messages name these jobs in words.
 PHRASES = {
@@ -96,6 +97,8 @@ def do_chores(life, output):
         life.run(f"{PREFIX}converge")
     for variable in CONSENT.findall(output.summary):
         life.inventory.settings[variable] = True
+    for unit in REMOVAL.findall(output.summary):
+        life.inventory.remove(unit)
     for name, version in ROLLBACK_VERSION.findall(output.summary):
         life.inventory.earlier[name][DRIVER]["version"] = version
     for name in re.findall(r"reboot (gpu-\d+) yourself, then run", output.summary):

@@ -154,6 +154,9 @@ WALKS = {
     ),
     "converge drops a task's key after an uninstall": "slurm: task present; uninstall",
     "uninstall leaves an exact pin without a word": ("slurm: set 580-exact; rollout; uninstall; set 580; converge"),
+    "the advice is to remove a unit that the inventory already lacks": (
+        "kubernetes: set mps; converge; omit gpu-sharing; set 595; set mig-2g; converge"
+    ),
     "the advice drops a patch's tasks, and then repeats itself": (
         "rocky pair updates-driver: patch xid79@reboot; rollout"
     ),

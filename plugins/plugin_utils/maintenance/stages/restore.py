@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
+from ....module_utils.engine.removals import removal_word
 from ....module_utils.engine.results import UnitResult
 from ....module_utils.engine.unit_names import GPU_UNITS, MIG_LAYOUT
+from ....module_utils.formats.text import join_words
 from ....module_utils.system.maintenance.abilities import UNITS
 from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
@@ -81,6 +83,7 @@ def require_restorable(baseline: Baseline, undone: Iterable[str]) -> None:
     at_risk = [unit for unit in undone if unit in GPU_UNITS and unit != MIG_LAYOUT]
     if lost := [unit for unit in at_risk if unit in before and before[unit]["refusal"]]:
         problem = sentences(*(before[unit]["refusal"] for unit in lost))
-        fix = f"Fix that, or add {', '.join(lost)} to the rollout with settings that fit the host."
+        removals = join_words([f"{unit}: {removal_word(unit)}" for unit in lost])
+        fix = f"The host still has those settings. In the inventory files, give it others that fit, or set {removals}."
         cause = f"The change would undo settings that cannot be applied again: {problem}"
         raise Stop(Blocker("RestoreFailed", Effect.SKIP, cause, fix))

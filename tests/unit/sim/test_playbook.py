@@ -52,8 +52,8 @@ UNIT = """
       bettercompute.bcd.kernel_modules: {load: [tun, vhost_net], options: {vhost_net: experimental_zcopytx=1}}
 """
 AFTER_UNIT = """
-    - {name: plan, bettercompute.bcd.host_plan: {units: {kernel-modules: {load: [tun]}}}}
-    - {name: plan with become, become: true, bettercompute.bcd.host_plan: {units: {kernel-modules: {load: [tun]}}}}
+    - {name: plan, bettercompute.bcd.host_plan: {units: {kernel-modules: {load: [veth]}}}}
+    - {name: plan with become, become: true, bettercompute.bcd.host_plan: {units: {kernel-modules: {load: [veth]}}}}
     - name: unit with become
       become: true
       bettercompute.bcd.kernel_modules: {load: [tun, vhost_net], options: {vhost_net: experimental_zcopytx=1}}

@@ -8,15 +8,17 @@ from __future__ import annotations
 from typing import Any
 
 from ..module_utils.operations.diagnostics.text import format_doctor
+from ..modules.host_doctor import OPTIONS
 from ..plugin_utils.next_command import complete_commands
 from ..plugin_utils.templates import as_data
-from ..plugin_utils.transport.module_action import ModuleAction
+from ..plugin_utils.transport.action import ProgramAction
 
 
-class ActionModule(ModuleAction):
-    """Run the host_doctor module, and complete the commands in its findings."""
+class ActionModule(ProgramAction):
+    """Run the host_doctor module, through the bcd program where possible, and complete the commands in its findings."""
 
     MODULE = "host_doctor"
+    OPTIONS = OPTIONS
 
     def _with_notices(self, result: dict[str, Any], task_vars: Any) -> dict[str, Any]:
         if "findings" not in result:

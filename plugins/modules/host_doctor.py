@@ -132,18 +132,10 @@ OPTIONS = {
 
 def main() -> None:
     from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.ansible_module import create_module, exit_with
-    from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import (
-        doctor_result,
-        failure_message,
-    )
+    from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.doctor_task import task_result
 
     module = create_module(OPTIONS)
-    result = doctor_result(module.params["expected_rdma_ports"], module.params["expected_rdma_rate"])
-    if module.params["capture"]:
-        from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.capture.run import with_capture
-
-        result = with_capture(result)
-    exit_with(module, result, result.get("msg") or failure_message(result, module.params["fail_on"]) or None)
+    exit_with(module, task_result(module.params))
 
 
 if __name__ == "__main__":

@@ -16,9 +16,9 @@ argument_specs:
       - Registers C(bcd_program_installed), which is changed if the program changed.
       - An unrelated file in the launcher's place is not overwritten. On a read-only C(/usr), as with ostree, the role
         reports that and changes nothing.
-      - The unit modules, C(host_section), C(host_plan), C(host_info), C(host_status), C(rollout_state), C(cdi_holds)
-        and C(gpu_verify) run through the installed program, or through a copy that the host caches. The cache keeps
-        three versions, and this role empties it.
+      - The unit modules, C(host_section), C(host_plan), C(host_info), C(host_status), C(host_doctor),
+        C(rollout_state), C(cdi_holds) and C(gpu_verify) run through the installed program, or through a copy that the
+        host caches. The cache keeps three versions, and this role empties it.
       - They run as ordinary modules if the host variable C(bcd_program_pass) is V(false), or the program cannot start.
         They also do with C(async), C(environment), Mitogen, C(ANSIBLE_KEEP_REMOTE_FILES) or
         C(ANSIBLE_DISPLAY_TRACEBACK), and where a command gets no standard input, as with C(requiretty), C(ssh -tt),

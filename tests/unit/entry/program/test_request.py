@@ -135,7 +135,7 @@ def test_undecodable_bytes_are_replaced(ask: Any, host: FakeHost) -> None:
 
 
 @pytest.mark.parametrize(
-    "other", [{"version": "0.0.9"}, {"code": "c0de"}, {"module": "host_doctor"}, {"module": ""}, {"module": None}]
+    "other", [{"version": "0.0.9"}, {"code": "c0de"}, {"module": "host_config"}, {"module": ""}, {"module": None}]
 )
 def test_another_version_code_or_module_is_left_alone(ask: Any, host: FakeHost, other: dict[str, Any]) -> None:
     assert ask(**other) == (69, "", "")

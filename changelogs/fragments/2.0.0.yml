@@ -428,6 +428,9 @@ minor_changes:
     plan playbook - it takes the controller about half the CPU time. One task shows the diffs of the units and the
     holds, and only the last task reports a host that could not be planned.
   - >-
+    host_doctor module - it runs through the ``bcd`` program, as ``host_status`` does, and so takes a fraction of the
+    time.
+  - >-
     patch playbook - with ``bcd_patch_update_system: false`` and ``bcd_patch_update_driver: true``, it updates only the
     driver.
   - >-

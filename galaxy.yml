@@ -4,7 +4,7 @@
 ---
 namespace: bettercompute
 name: bcd
-version: 1.7.0
+version: 2.0.0
 readme: README.md
 authors:
   - bettercompute

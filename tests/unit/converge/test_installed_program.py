@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.install import render
+from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import VERSION
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import doctor_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from tests.unit.entry.helper import helped
@@ -28,12 +29,13 @@ sys.path.insert(0, "/usr/lib/bcd/1.7.0")
     [
         pytest.param(OF_1_7, True, id="1.7.0"),
         pytest.param(OF_1_7.replace("import sys", "# protocol: 99\nimport sys"), True, id="a later major release"),
-        pytest.param(render("/usr/bin/python3", "1.7.0", ""), False, id="this release"),
+        pytest.param(render("/usr/bin/python3", VERSION, ""), False, id="this release"),
         pytest.param("#!/bin/sh\necho punched cards\n", False, id="another program"),
     ],
 )
 def test_only_a_program_of_another_major_release_is_reported(monkeypatch, launcher, is_reported):
-    helped.stand_in(monkeypatch, FakeHost({LAUNCHER: launcher, "/usr/lib/bcd/1.7.0/program.sha256": "0\n"}))
+    digests = {f"/usr/lib/bcd/{version}/program.sha256": "0\n" for version in ("1.7.0", VERSION)}
+    helped.stand_in(monkeypatch, FakeHost({LAUNCHER: launcher, **digests}))
 
     findings = [finding["message"] for finding in doctor_result()["findings"] if finding["check"] == "program"]
 

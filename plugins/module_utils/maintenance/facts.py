@@ -31,6 +31,7 @@ from ..operations.clients.storage import mounts_lost_by_reboot
 from ..operations.clients.work import find_guests, find_work
 from ..operations.diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..system.boot.reboot_causes import newest_kernel, reboot_causes
+from ..system.distribution import distribution
 from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.memory_manager import find_static_state
 from ..system.kubernetes.node import jobs, with_declarations
@@ -87,7 +88,7 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "control": lambda context: control_facts(context.host),
         "old_kernel_commands": lambda context: old_kernel_commands(context.host),
         "memory_state": lambda context: find_static_state(context.host),
-        "has_debs": lambda context: bool(context.host.which("apt-get")),
+        "has_debs": lambda context: distribution(context.host).family == "debian",
         "pid_namespace": lambda context: context.host.link("/proc/self/ns/pid") or "",
         "open_reset": lambda context: bool(reset_record.read_record(context.host).gpus),
         "rollout_run": lambda context: rollout_run(context.host),

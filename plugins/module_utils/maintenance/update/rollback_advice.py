@@ -17,6 +17,7 @@ from ...nvidia.packages.kernel_lock import read_packages, uses_dkms
 from ...nvidia.packages.lineage import SIGNED_MODULES
 from ...system.boot.kernel_files import SET_ASIDE
 from ...system.boot.next_kernel import next_kernel
+from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.maintenance import unverified
 from ...system.maintenance.patch_record import read_record
@@ -48,7 +49,7 @@ def advise_after_failed_build(host: Host) -> str:
     if not unbuildable:
         return ""
     return advise_without_kernel(
-        unbuildable[-1], _default_commands(host, running), has_debs=bool(host.which("apt-get"))
+        unbuildable[-1], _default_commands(host, running), has_debs=distribution(host).family == "debian"
     )
 
 

@@ -15,6 +15,7 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...system.boot.kernel_files import installed_initramfs, lacks_image
 from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
+from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.maintenance.updates import advise_without_kernel
 from ..driver import library_version
@@ -111,7 +112,7 @@ def describe_other_fix(host: Host, release: str, source: str, log: str) -> str:
 
 
 def _install_headers(host: Host, release: str) -> str:
-    if host.which("apt-get"):
+    if distribution(host).family == "debian":
         return f"apt-get install {'proxmox' if release.endswith('-pve') else 'linux'}-headers-{release}"
     if host.which("zypper"):
         return f"zypper install kernel-{release.rpartition('-')[2]}-devel"

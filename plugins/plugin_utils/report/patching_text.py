@@ -17,7 +17,7 @@ from ...module_utils.operations.diagnostics.text import (
     table,
     wrapped,
 )
-from ...module_utils.system.maintenance.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, UNFINISHED
+from ...module_utils.system.maintenance.patch_waits import CANARY_FAILED, IN_PROGRESS, KEPT_DRAIN, TAKEN_OUT, UNFINISHED
 from .messages import mask_host_name, unmask_host_name
 from .patching import EARLIER_CUTOFF, LOST, POOL_STOPPED, QUEUED, UNKNOWN, UNREACHABLE
 
@@ -30,6 +30,7 @@ TITLES = {
     LOST: "lost in maintenance",
     UNREACHABLE: "unreachable",
     KEPT_DRAIN: "draining",
+    TAKEN_OUT: "taken out by others",
     IN_PROGRESS: "in progress",
     UNKNOWN: "unknown",
     POOL_STOPPED: "pool stopped",

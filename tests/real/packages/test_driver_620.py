@@ -214,12 +214,12 @@ def test_dnf_keeps_the_toolkit_and_the_driver_with_the_advice_on_cuda(tmp_path, 
     host = rpm_host(tmp_path, distribution, "minimum")
     administer(host, "dnf -y install cuda")
     before = set(host.packages)
-    message = promises.converge_unit(DRIVER, host, {"branch": "580"}).failure.message
+    message = promises.converge_unit(DRIVER, host, {"branch": "580", "open": True}).failure.message
     assert "set open: false" in message
     for command in message.rpartition("run: ")[2].split(" && "):
         administer(host, f"{command} -y")
     assert set(host.packages) == before - {"cuda"}
-    converge(host, {"branch": "580"})
+    converge(host, {"branch": "580", "open": True})
 
 
 @pytest.mark.matrix

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -17,12 +19,16 @@ from tests.real.packages.moving_archives import BRANCHES, kernel_of
 from tests.real.packages.repositories import NEW
 from tests.real.packages.stock_host import StockHost
 from tests.unit.fakes.fake_host import Killed
+from tests.unit.fakes.gres_host import Node
 from tests.unit.lived_in.administrator import Administrator, printed
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
+from tests.unit.maintenance.support import clock
 
 matrix = pytest.mark.matrix
 MONTH = 2  # it has a new kernel, and the driver of the month before
+CLOSED = "Sun 03:00-03:01 UTC"
+INSTALLATION = "--mark-auto|install_weak_deps=False"
 
 
 def make_site(folder, monkeypatch, name, secure_boot=False):
@@ -99,6 +105,72 @@ def test_a_failed_kernel_is_removed_and_the_next_patch_installs_it_first(
 
     host.begin_month(MONTH + 1)  # the metapackages have followed
     assert kernel_of(name, MONTH + 1) in site.run("patch", dry_run=True).printed
+
+
+def assert_boots_as_before(host, packages):
+    assert set(host.real.installed()) <= packages  # an old kernel has gone first
+    assert host.default_kernel() == host.release
+    assert host.release in host.modules
+    host.shell('apt-get check; test -z "$(dpkg --audit)"' if host.real.name == "apt" else "dnf check")
+
+
+def kill_patch(site, before, half_done=""):
+    """Kill a patch before the host's first change that matches a pattern. `half_done` is the part that it gets."""
+    host = site.host
+    change = host._change
+
+    def die_at_match(call):
+        change(call)
+        if re.search(before, call):
+            host._change = change
+            host.shell(half_done or ":")
+            raise Killed(call)
+
+    def hook(_name, perform):
+        try:
+            return perform()
+        except Killed:
+            raise clock.Killed from None
+
+    host._change = die_at_match
+    site.run("patch", hook=hook)
+    assert host._change == change, f"No change matches {before}"
+    site.clock.sleep(3600)
+
+
+@matrix
+@pytest.mark.parametrize(
+    ("name", "unpack", "remove"),
+    [
+        ("debian", "dpkg --unpack /repositories/os/linux-image-{0}*.deb", "dpkg --purge linux-headers-{0}"),
+        ("rocky", "rpm -i --nodeps /repositories/os/x86_64/kernel-core-{0}.rpm", "rpm -e kernel-devel-{0} kernel-{0}"),
+    ],
+    ids=["apt", "dnf"],
+)
+def test_a_long_job_and_kills_leave_the_old_boot_until_a_patch_finishes(tmp_path, monkeypatch, name, unpack, remove):
+    site = make_site(tmp_path, monkeypatch, name)
+    host = site.host
+    release = kernel_of(name, MONTH)
+    packages = set(host.real.installed())
+    node = Node(host, tmp_path / "slurm", gres="gpu:2")
+
+    node.change(jobs={"7007": None})
+    run, early = patch(site)
+    assert early
+    assert "still has jobs" in run.summary
+    assert_boots_as_before(host, packages)
+    node.change(jobs={})
+
+    kill_patch(site, INSTALLATION, unpack.format(release))
+    site.run("patch", window=CLOSED)
+    assert_boots_as_before(host, packages)
+
+    kill_patch(site, "scontrol update")
+    kill_patch(site, "--purge|rpm -e", remove.format(release))
+    kill_patch(site, r"^(?!.*download).* (dist-)?upgrade")
+    assert_done(site.run("patch"))
+    assert host.release == release
+    assert host.machine.loaded
 
 
 def install_kernel(host):

@@ -22,6 +22,7 @@ IMAGE = f"linux-image-{NEW_KERNEL}"
 CLOSED = "Sun 03:00-03:01 UTC"
 PAUSED = "/var/lib/bcd-hostconfig/paused.json"
 MARKER = "/run/reboot-required"
+MONTH = 31 * 86400
 EARLY = f"install kernel {NEW_KERNEL}."
 docker = pytest.mark.parametrize("host", ["docker"], indirect=True)
 slurm = pytest.mark.parametrize("host", ["slurm"], indirect=True)
@@ -187,6 +188,83 @@ def test_only_the_canary_builds_a_kernel_until_it_has_passed(monkeypatch, tmp_pa
         assert events.count("install_kernel") == 3
 
 
+def pool_with_a_bad_kernel(monkeypatch, tmp_path, bad):
+    hosts = {name: Workstation() for name in ("gpu-01", "gpu-02")}
+    for host in hosts.values():
+        publish_updates(host, driver=False)
+    hosts[bad].kernels.failing_builds = {NEW_KERNEL}
+    pool = Pool("gpus", hosts, monkeypatch, tmp_path)
+    assert pool.run("patch", limit=[bad]).has_failed
+    return pool, hosts
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("way_on", ["repair", "exclusion", "override"])
+def test_a_failed_kernel_stops_the_other_racks(monkeypatch, tmp_path, way_on):
+    pool, hosts = pool_with_a_bad_kernel(monkeypatch, tmp_path, "gpu-01")
+    pool.select("gpu-01")
+    assert NEW_KERNEL in pool.admin.module("host_status")["patch"]["wait"]["message"]
+
+    run = pool.run("patch", limit=["gpu-02"])
+
+    assert run.has_failed
+    assert "bcd_patch_ignore_failed=gpu-01" in run.summary
+    assert IMAGE not in hosts["gpu-02"].apt.versions()
+    if way_on == "override":
+        pool.run("patch", ignore_failed=["gpu-01"])
+    else:
+        hosts["gpu-01"].kernels.failing_builds = set()
+        exclusion = [f"{IMAGE}*"] if way_on == "exclusion" else []
+        assert not pool.run("patch", limit=["gpu-01"], bcd_patch_exclude=exclusion).has_failed
+        assert not pool.run("patch", limit=["gpu-02"]).has_failed
+    assert hosts["gpu-02"].kernels.running == NEW_KERNEL
+
+
+@pytest.mark.slow
+def test_the_host_with_the_failed_kernel_is_the_next_canary(monkeypatch, tmp_path):
+    pool, hosts = pool_with_a_bad_kernel(monkeypatch, tmp_path, "gpu-02")
+
+    assert pool.run("patch").has_failed
+    assert IMAGE not in hosts["gpu-01"].apt.versions()
+
+
+@pytest.mark.slow
+@slurm
+def test_a_timer_drains_no_node_for_a_kernel_that_has_failed_on_it(host, site):
+    publish_updates(host, driver=False)
+    host.kernels.failing_builds.add(NEW_KERNEL)
+    packages = host.apt.versions()
+    site.run("patch")
+    site.clock.sleep(MONTH)
+
+    assert site.run("patch", unattended=True).has_failed
+    assert not host.node["drain"]
+    assert host.apt.versions() == packages
+
+    host.kernels.failing_builds.clear()
+    assert_done(site.run("patch", unattended=True))
+    assert host.kernels.running == NEW_KERNEL
+
+
+@pytest.mark.slow
+def test_a_timer_builds_no_kernel_until_the_job_has_ended(monkeypatch, tmp_path):
+    host = Workstation()
+    publish_updates(host, driver=False)
+    host.machine.occupy(0, host.spawn("python3", cgroup="/user.slice/user-1000.slice/session-1.scope"))
+    pool = Pool("gpus", {"gpu-01": host}, monkeypatch, tmp_path)
+    pool.clock.sleep(MONTH)
+    seen = programs_at_installation(host)
+
+    run = pool.run("patch", unattended=True)
+    assert not run.has_failed
+    assert "python3" in run.summary
+    assert not seen
+
+    host.end("python3")
+    assert f"Installing kernel {NEW_KERNEL} while the host is in service" in pool.run("patch", unattended=True).printed
+    assert host.kernels.running == NEW_KERNEL
+
+
 def crash_before(host, count):
     """Return a hook that kills the run before the host's change of this number."""
     host.kill_at = len(host.calls) + count
@@ -226,7 +304,7 @@ def test_after_a_kill_the_next_run_patches_the_host_or_removes_the_kernel(host, 
 
 @pytest.mark.slow
 @docker
-def test_a_kernel_that_has_booted_after_a_kill_stays(host, site):
+def test_a_kernel_that_has_booted_after_a_kill_stays(host, admin, site):
     def kill_after_installation(name, perform):
         result = perform()
         if name == "install_kernel":
@@ -238,6 +316,7 @@ def test_a_kernel_that_has_booted_after_a_kill_stays(host, site):
     site.clock.sleep(3600)
     assert f"A real run first removes kernel {NEW_KERNEL}" in site.run("patch", dry_run=True).printed
     host.boot()
+    assert f"has installed kernel {NEW_KERNEL}" in admin.module("host_status")["patch"]["wait"]["message"]
 
     run = site.run("patch")
 

@@ -48,6 +48,7 @@ RESULT_SHAPE = {
     "failed": VERSIONS_SHAPE,
     "sickness": (str, None),
     "abandoned_kernel": (str, None),
+    "uninstallable_kernel": (str, None),
     "is_ignored": (bool, None),
 }
 # The file's keys for the fields that have another name.
@@ -159,6 +160,7 @@ class CanaryResult(NamedTuple):
     failed: Versions | None = None  # it fell sick with these, or went back from them
     sickness: str = ""
     abandoned_kernel: str = ""  # it went back from this one, or has it although it is excluded
+    uninstallable_kernel: str = ""  # it failed to install or to build in service, and no patch has begun since
     is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
 
@@ -184,6 +186,10 @@ class PatchRecord(NamedTuple):
         if not new or running != self.last.after or is_recorded:
             return self
         return self._replace(canary=self.canary._replace(failed=running, sickness=new[0].strip()))
+
+    def with_uninstallable_kernel(self, release: str) -> PatchRecord:
+        """Return the record with a kernel that has failed in service, or for "" without one."""
+        return self._replace(canary=self.canary._replace(uninstallable_kernel=release))
 
     def history(self) -> PatchRecord:
         """Return the record without its attempt."""

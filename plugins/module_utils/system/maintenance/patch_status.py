@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 
 from ...engine.host import Host
 from ...engine.lease import read_lease
-from . import kept_drain, last_update, patch_watch, pool_notes
+from . import early_kernel, kept_drain, last_update, patch_watch, pool_notes
 from .future_dates import note_as_of, record_as_of, watch_as_of
 from .kept_drain import KeptDrain
 from .patch_record import AWAITS_REBOOT, PATCHED, PATCHING, REBOOT_BY_HAND, UNPATCHED, PatchRecord, read_record
@@ -104,10 +104,16 @@ def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch
     if record.attempt.awaits_manual_reboot(host.boot_id()):
         return Wait(code=AWAITS_REBOOT, message=REBOOT_BY_HAND, request=None)
     is_rebooting = record.attempt.phase == UNPATCHED and read_unverified(host) is not None
-    if is_rebooting or record.attempt.phase in (PATCHING, PATCHED):
+    early = early_kernel.FILE.read(host)
+    if is_rebooting or early or record.attempt.phase in (PATCHING, PATCHED):
         if lease := read_lease(host):
             return Wait(code=IN_PROGRESS, message=f"A run is working on the host ({lease.holder}).", request=None)
-        return Wait(code=UNFINISHED, message="The patch or its reboot failed or was interrupted.", request=None)
+        message = "The patch or its reboot failed or was interrupted."
+        if early:
+            message = f"An interrupted patch has installed kernel {early.release}. Run patch again."
+        return Wait(code=UNFINISHED, message=message, request=None)
+    if release := record.canary.uninstallable_kernel:
+        return Wait(code=UNFINISHED, message=f"Kernel {release} has failed to install or to build.", request=None)
     code = "" if watch.is_met(record) else watch.code
     if drain and code != TAKEN_OUT:
         return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)

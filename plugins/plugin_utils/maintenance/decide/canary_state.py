@@ -101,7 +101,7 @@ def read_canary_state(facts: Facts, work: Work) -> CanaryState:
         fault=fault,
         lacks_gpu=lacks_working_gpu(facts),
         rollback_advice=describe_rollback(facts) if fault else "",
-        has_failed_patch=has_failed_patch(facts),
+        has_failed_patch=has_failed_patch(facts) or bool(record.canary.uninstallable_kernel),
         is_ignored=record.canary.is_ignored,
         is_saved=record == facts.stored.patch,
         request=record.attempt.request or record.requests.last,

@@ -30,6 +30,7 @@ class Member(NamedTuple):
     unfinished_work: UnfinishedWork = UnfinishedWork()
     # Its place in the order
     has_unverified_work: bool = False  # of an earlier run, so no other host must become a second canary
+    retries_kernel: bool = False  # which has failed in service, so the same applies
     awaits_patch_reboot: bool = False  # so it follows a failed canary, which has had that reboot
     has_foreign_drain: bool = False  # it gets no jobs afterwards, so it is no canary
     is_harmless: bool = False  # its work tests little, so it is a poor canary

@@ -31,6 +31,7 @@ class Rank(NamedTuple):
     is_new_work: bool
     awaits_patch_reboot: bool
     tier: Tier
+    has_no_failed_kernel: bool
     has_foreign_drain: bool
     is_harmless: bool
     tests_no_gpu: bool
@@ -86,6 +87,7 @@ def _by_rank(members: list[Member], canaries: list[str]) -> list[str]:
             is_new_work=not (member.unavailable and member.has_unverified_work),
             awaits_patch_reboot=member.awaits_patch_reboot,
             tier=_tier(member, is_requeued=is_requeued),
+            has_no_failed_kernel=not member.retries_kernel,
             has_foreign_drain=member.has_foreign_drain,
             is_harmless=member.is_harmless,
             tests_no_gpu=not member.tests_gpu,

@@ -35,6 +35,8 @@ from .lines import (
     Line,
 )
 
+UNDO = "A skipped host loses it again."
+
 
 def scope_lines(facts: Facts, scope: Scope) -> list[Line]:
     """Say what may change on a host whose updates were not read."""
@@ -57,7 +59,7 @@ def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> li
     most = sys.maxsize if shows_all else MAX_NAMES
     return [
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
-        ("Still in service", f"remove any old kernels, and install kernel {early}." if early else ""),
+        ("Still in service", f"remove any old kernels, and install kernel {early}. {UNDO}" if early else ""),
         (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),
         (LEFT_OUT, describe_left_out(intended(left_out), most)),

@@ -227,6 +227,7 @@ def to_member(identity: Identity, facts: Facts, options: Options, decision: Deci
         has_jobs=bool(slurm_node.jobs) or (options.drain.cordons and facts.users.has_job_pods),
         goes_last=options.is_local and WorkKind.PATCH in work.kinds and not decision.unavailable,
         has_unverified_work=has_unverified_work(facts),
+        retries_kernel=WorkKind.PATCH in work.kinds and bool(facts.stored.patch.canary.uninstallable_kernel),
         awaits_patch_reboot=awaits_patch_reboot(facts),
         has_foreign_drain=WorkKind.REBOOT in work.kinds and bool(borrowed_drain(facts, options.drain)),
         unavailable=decision.unavailable,

@@ -24,7 +24,9 @@ from ..remote.stops import OutsideWindow, Stop
 from .canary import require_canary
 from .context import Context
 from .drain import abort_if_pool_stopped
+from .pause import await_idle
 from .updates import check_updates
+from .watch import update_record
 
 
 def install_kernel_early(context: Context) -> None:
@@ -36,6 +38,8 @@ def install_kernel_early(context: Context) -> None:
     release = early_kernel(context.start, context.options, updates)
     if not release:
         return
+    if context.options.pool.unattended and not (context.cordons or context.has_slurm):
+        _await_jobs(context)
     require_canary(context, updates["versions"], waits=True)
     context.require(Moment.DISRUPTION)
     try:
@@ -44,11 +48,24 @@ def install_kernel_early(context: Context) -> None:
         raise Stop(_undo_failure(context, release, stop.blocker)) from None
     context.early.release = release
     _require_working_boot(context, release)
+    _record_failure(context, "")
 
     context.host.forget_updates()
     check_updates(context, is_drained=False)
     abort_if_pool_stopped(context)
     context.require(Moment.DISRUPTION)
+
+
+def _await_jobs(context: Context) -> None:
+    """Wait before the build, or a timer would repeat it every hour beside a long job. Drain tasks may end that job."""
+    if not context.options.drain.drain_tasks:
+        await_idle(context)
+
+
+def _record_failure(context: Context, release: str) -> None:
+    """Record the kernel that stops the host's pool in later runs too, or with "" that none does."""
+    record = context.start.stored.patch.with_uninstallable_kernel(release)
+    update_record(context.host, context.start, context.options, record)
 
 
 def _require_working_boot(context: Context, release: str) -> None:
@@ -61,13 +78,13 @@ def _require_working_boot(context: Context, release: str) -> None:
     if context.work.reboot.request.tasks:
         context.host.remove_kernel(release)
         return
-    fix = "To follow that advice, first install the kernel by hand. Then run again."
-    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()), fix)
+    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()))
     raise Stop(_undo_failure(context, release, blocker))
 
 
 def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
     """Remove a kernel that does not work, and return the failure with the ways on."""
+    _record_failure(context, release)
     try:
         removal = context.host.remove_kernel(release)
     except Stop as stop:
@@ -76,6 +93,8 @@ def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
         cause = f"DKMS cannot build for kernel {release}: see {join_words(logs)}."
         fix = "If the kernel needs a newer driver, roll that out first. Otherwise fix the cause, and run again."
         failure = Blocker(UPDATE_FAILED, Effect.STOP_POOL, cause, fix)
+    elif not failure.fix:
+        failure = failure.with_fix("Fix the cause, and run again, which installs the kernel anew.")
     exclusion = advise_exclusion(release, has_debs=context.start.boot.has_debs)
     state = f"and has no kernel {release}"
     if removal["is_kept"]:

@@ -102,7 +102,7 @@ def _begin_patch(record: PatchRecord, start: Facts, running: Versions) -> PatchR
     return record._replace(
         last=record.last._replace(before=running, after=None, known=list(symptoms(start))),
         requests=record.requests._replace(unfinished=drain.request if drain else ""),
-        canary=canary,
+        canary=canary._replace(uninstallable_kernel=""),
     )
 
 

@@ -106,12 +106,16 @@ def _can_catch_up(facts: Facts, request: Request, updates: Updates) -> bool:
 def early_kernel(facts: Facts, options: Options, updates: Updates) -> str:
     """Return the kernel to install while the host is in service, or "".
 
-    For days of a kept drain, a reboot by anyone would start it. A broken boot is left to the whole update.
+    For days of a kept drain, a reboot by anyone would start it, and a timer would repeat it for as long as a node has
+    jobs. A kernel that has failed before is tried in service all the same. A broken boot is left to the whole update.
     """
     drain = options.drain
     has_scheduler = (drain.slurm and facts.slurm_node) or (drain.cordons and facts.node)
+    may_wait_long = has_scheduler and (drain.keep_draining or options.pool.unattended)
     boot = facts.boot.next
-    if (has_scheduler and drain.keep_draining) or facts.maintenance.needs or boot.problems or boot.menu_problems:
+    if may_wait_long and not facts.stored.patch.canary.uninstallable_kernel:
+        return ""
+    if facts.maintenance.needs or boot.problems or boot.menu_problems:
         return ""
     return updates.get("early_kernel", "")
 
@@ -197,7 +201,7 @@ def record_after_reading(facts: Facts, reboot: Reboot, now: int) -> PatchRecord:
         after = without_unused_kernel(facts, after, reboot.request.scope.exclude)
     record = record._replace(
         last=record.last._replace(left_out=left_out, after=after),
-        canary=record.canary._replace(abandoned_kernel=abandoned_kernel(facts)),
+        canary=record.canary._replace(abandoned_kernel=abandoned_kernel(facts), uninstallable_kernel=""),
     )
     if missing(left_out):
         return record

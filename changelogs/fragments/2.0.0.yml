@@ -2,14 +2,14 @@
 release_summary: >-
   bcd is now safe by default: a run changes only what it names, takes nothing from running work, and passes only if its
   settings are in effect or just a reboot is missing. ``patch`` installs a new kernel while the host is still in
-  service. Read the porting guide before you upgrade. Its steps 1 to 12 are for a site that follows the README of 1.7.0,
-  and the rest go from the most common case to the rarest. After the upgrade, run ``enroll`` on enrolled hosts, and then
-  ``doctor``.
+  service. **If you omitted** ``cdiOnly`` **to keep users from each other's GPUs, set it to true before you upgrade.**
+  Steps 1 to 15 of the porting guide are for a site that follows the README of 1.7.0, and the rest go from the most
+  common case to the rarest. After the upgrade, run ``enroll`` on enrolled hosts, and then ``doctor``.
 major_changes:
   - >-
     patch playbook - it installs a new kernel, and builds its DKMS modules, before the drain. If that fails, the host
     fails in service and keeps its old kernel, where it used to stay down with a broken next boot. The kernel still
-    waits for the outage if the update also changes the driver, or if the drain may be kept, as under a timer with Slurm
+    waits for the outage if the update also changes the driver, if the drain may be kept, and under a timer with Slurm
     or Kubernetes.
   - >-
     Units and holds - an inventory, roles and tasks can share a host. Their settings merge, and a unit stays until you
@@ -24,171 +24,171 @@ major_changes:
 # antsibull-changelog sorts a section's entries as text, so the numbers keep this order.
 breaking_changes:
   - >-
-    **01. If you omitted** ``cdiOnly`` **to keep users from each other's GPUs**, set ``cdiOnly: true`` on
+    **01. If you copied the README's** ``job.yml``, copy it again. Its ``assignments: []`` now fails with "An empty list
+    of assignments releases nothing", and the hold stays. If it has failed, release that hold once, with
+    ``cdi_holds: {assignments: [{allocation_id: job_42}], state: absent}``. In a task of your own, name the hold in the
+    same way, or add ``exclusive: true`` to release every hold as before.
+  - >-
+    **02. If you copied the README's** ``site.yml``, copy it again. The old play fails a host that needs a second
+    reboot.
+  - >-
+    **03. If you omitted** ``cdiOnly`` **to keep users from each other's GPUs**, set ``cdiOnly: true`` on
     ``container-toolkit``. Without it, a new host lets any container take any GPU through ``NVIDIA_VISIBLE_DEVICES``. A
     host that accepts only CDI keeps that. The default is still true in a NodeSpec or FleetConfig, with bcd's device
     plugin, and through the helper unless root has set ``allow_non_cdi``.
   - >-
-    **02. If a task releases holds with** ``assignments: []``, as the README's ``job.yml`` did, it fails with "An empty
-    list of assignments releases nothing", and the hold stays. Name the hold:
-    ``{assignments: [{allocation_id: job_42}], state: absent}``. To release every hold as before, add
-    ``exclusive: true``.
-  - >-
-    **03. If a host has the helper, the agent, the device plugin or the** ``bcd`` **command**, run ``enroll`` as root,
-    or the role ``bcd_program`` if the host is not enrolled. Until then, a run without ``become`` fails with "bcd helper
-    on this host is from another major release". After this release's first run, the other programs fail with "was
-    written by a newer release", and repair nothing. The new helper refuses a 1.x collection.
-  - >-
     **04. If you remove a unit by deleting it** from ``bcd_converge_units`` or ``units``, it now stays on the host, and
-    ``{}`` removes nothing. Write ``absent`` in place of its settings, or ``unmanaged`` for the six units of step 38.
+    ``{}`` removes nothing. Write ``absent`` in place of its settings, or ``unmanaged`` for the six units of step 39.
     ``bcd_converge_keep_units: false``, or ``keep_units: false`` for ``host_section``, removes units as before.
   - >-
-    **05. If you copied the README's** ``site.yml``, copy it again. The old play fails a host that needs a second
-    reboot.
-  - >-
-    **06. If the role,** ``converge`` **or** ``host_section`` **fails for a unit that waits** as ``Busy`` or
+    **05. If the role,** ``converge`` **or** ``host_section`` **fails for a unit that waits** as ``Busy`` or
     ``NotReady``, or for a reboot that cannot help, apply the fix that it prints. Such a run used to pass with a
     warning. To let it pass, set ``bcd_converge_fail_on`` or ``fail_on`` to ``failed``. NodeSpecs and check mode are not
     affected.
   - >-
-    **07. If a play reboots on** ``reboot_now``, as the README's does, it now leaves a host up while a reboot would end
+    **06. If a play reboots on** ``reboot_now``, as the README's does, it now leaves a host up while a reboot would end
     a job, a hold's workload, a virtual machine, or a pod that has a GPU or is a job. To reboot regardless, test
     ``reboot_required``.
   - >-
-    **08. If** ``rollout``, ``patch``, ``reboot`` **or** ``reset`` **fails with "was skipped"**, a run by hand has
+    **07. If** ``rollout``, ``patch``, ``reboot`` **or** ``reset`` **fails with "was skipped"**, a run by hand has
     skipped a host, which used to exit 0. To let every skip pass, set ``bcd_maintenance_fail_on_skipped: false``. A host
     that an administrator has drained or cordoned, or that waits for its window, still passes.
   - >-
-    **09. If you add hosts with** ``branch: auto``, a bare one gets the newest supported production or long-term branch,
+    **08. If you add hosts with** ``branch: auto``, a bare one gets the newest supported production or long-term branch,
     such as 595 instead of 610. With ``repository`` set, Debian gets that source's driver instead of its own 550. To
     give new hosts the branch that your older ones keep, set ``branch`` to its number.
   - >-
-    **10. If a bare Ubuntu host prefers NVIDIA's repository**, as with ``cuda-keyring``, it now gets NVIDIA's packages,
+    **09. If a bare Ubuntu host prefers NVIDIA's repository**, as with ``cuda-keyring``, it now gets NVIDIA's packages,
     so that installing ``nvlink5`` no longer removes the driver. Under Secure Boot, a host without an enrolled key still
     gets Ubuntu's signed module. For Ubuntu's packages on every host, set ``packager: ubuntu-server`` on
     ``nvidia-driver``.
   - >-
-    **11. If a host runs k3s or RKE2 without the** ``nvidia`` **runtime**, ``container-toolkit`` restarts that service,
+    **10. If a host runs k3s or RKE2 without the** ``nvidia`` **runtime**, ``container-toolkit`` restarts that service,
     whose pods keep running. It fails if your own template leaves the runtime out. To leave them alone, set ``runtimes``
     without ``containerd``.
   - >-
-    **12. If the README's** ``cdiOnly: false`` **fails a run**, ``mode = "cdi"`` in the toolkit's ``config.toml`` breaks
+    **11. If the README's** ``cdiOnly: false`` **fails a run**, ``mode = "cdi"`` in the toolkit's ``config.toml`` breaks
     ``docker run --gpus``. To keep that mode, delete ``cdiOnly``.
   - >-
-    **13. If** ``converge``, **the role or a module fails with "Driver ... stays"**, a job, server, container or pod
-    uses the driver that it would replace. Run ``rollout``. To install the packages as before, set
-    ``bcd_converge_spare_driver: false``, or ``spare_driver: false`` for a module. NodeSpecs are not affected.
-  - >-
-    **14. If** ``rollout`` **or** ``reset`` **must skip a host whose server has a GPU**, as before, set
-    ``bcd_rollout_restart_workloads`` or ``bcd_reset_restart_workloads`` to false. They now stop a server such as vLLM
-    and start it again, as ``patch`` does.
-  - >-
-    **15. If** ``reboot`` **skips a host with "The host is in use"**, a job runs on its GPUs. Without a request, the
-    reboot used to end the job. To end it, add ``-e bcd_reboot_ignore_processes=true`` to the command. In the inventory,
-    ``patch`` would obey that too.
-  - >-
-    **16. If you delete a setting from a task of a unit's module**, it now stays on the host, because a task adds its
-    settings to those that the unit has. Remove it with ``state: absent``, or set ``exclusive: true``.
-  - >-
-    **17. If you delete a setting from** ``units``, or from a ``bcd_converge_units`` that a play, ``vars_files`` or a
-    role sets, it now stays on the host. Move the variable to the inventory, or set ``bcd_converge_keep_units: false``,
-    or ``keep_units: false`` for ``host_section``.
-  - >-
-    **18. If a unit's module fails for a wait**, such as a mistyped sysctl, a MIG layout on a busy GPU or a join without
-    a token, apply the fix that it prints. To let it pass as before, register its result as ``unit`` and add
-    ``failed_when: unit.reason is defined``.
-  - >-
-    **19. If maintenance skips a host with "The reboot would end these jobs"** or "Cannot tell whether a job runs", note
+    **12. If maintenance skips a host with "The reboot would end these jobs"** or "Cannot tell whether a job runs", note
     that a training run or a running notebook cell is now a job even without a GPU. To reboot regardless, add
     ``-e bcd_maintenance_ignore_declared_jobs=true`` to the command.
   - >-
-    **20. If a host fails with "The service ... has failed" or "does not stay up"**, an enabled service worked before
+    **13. If a host fails with "The service ... has failed" or "does not stay up"**, an enabled service worked before
     the host's reboot, and has failed or crashes in a loop since. It used to pass, so a patch that broke a database
     reached every host. To accept that, set ``bcd_maintenance_ignore_lost: [servers]``.
   - >-
-    **21. If** ``reboot`` **without a request must begin with a full wave**, add ``-e bcd_reboot_canary=100%``. It now
+    **14. If maintenance skips a host with "A reboot would lose"** a mount, add that mount to ``/etc/fstab``. It was
+    mounted by hand, and a container, a pod, Docker's data or an enabled service uses it. They used to start on the
+    empty mount point.
+  - >-
+    **15. If a driver change must wait on a host where only a display or a monitor uses the driver**, set
+    ``bcd_converge_max_disruption: service``. ``bcd_converge_spare_driver: true`` no longer spares it, so the host gets
+    the new packages and needs a reboot.
+  - >-
+    **16. If a host has the helper, the agent, the device plugin or the** ``bcd`` **command**, run ``enroll`` as root,
+    or the role ``bcd_program`` if the host is not enrolled. Until then, a run without ``become`` fails with "bcd helper
+    on this host is from another major release". After this release's first run, the other programs fail with "was
+    written by a newer release", and repair nothing. The new helper refuses a 1.x collection.
+  - >-
+    **17. If** ``converge``, **the role or a module fails with "Driver ... stays"**, a job, server, container or pod
+    uses the driver that it would replace. Run ``rollout``. To install the packages as before, set
+    ``bcd_converge_spare_driver: false``, or ``spare_driver: false`` for a module. NodeSpecs are not affected.
+  - >-
+    **18. If** ``rollout`` **or** ``reset`` **must skip a host whose server has a GPU**, as before, set
+    ``bcd_rollout_restart_workloads`` or ``bcd_reset_restart_workloads`` to false. They now stop a server such as vLLM
+    and start it again, as ``patch`` does.
+  - >-
+    **19. If** ``reboot`` **skips a host with "The host is in use"**, a job runs on its GPUs. Without a request, the
+    reboot used to end the job. To end it, add ``-e bcd_reboot_ignore_processes=true`` to the command. In the inventory,
+    ``patch`` would obey that too.
+  - >-
+    **20. If you delete a setting from a task of a unit's module**, it now stays on the host, because a task adds its
+    settings to those that the unit has. Remove it with ``state: absent``, or set ``exclusive: true``.
+  - >-
+    **21. If you delete a setting from** ``units``, or from a ``bcd_converge_units`` that a play, ``vars_files`` or a
+    role sets, it now stays on the host. Move the variable to the inventory, or set ``bcd_converge_keep_units: false``,
+    or ``keep_units: false`` for ``host_section``.
+  - >-
+    **22. If a unit's module fails for a wait**, such as a mistyped sysctl, a MIG layout on a busy GPU or a join without
+    a token, apply the fix that it prints. To let it pass as before, register its result as ``unit`` and add
+    ``failed_when: unit.reason is defined``.
+  - >-
+    **23. If** ``reboot`` **without a request must begin with a full wave**, add ``-e bcd_reboot_canary=100%``. It now
     begins with one canary, observes ``bcd_maintenance_soak``, and stops the pool if a node does not return to service.
   - >-
-    **22. If** ``reboot`` **without a request must reboot a Node under its pods**, add
+    **24. If** ``reboot`` **without a request must reboot a Node under its pods**, add
     ``-e 'bcd_reboot_drain=false bcd_reboot_wait_for_jobs=false bcd_reboot_ignore_processes=true'`` to the command. It
     now waits for the Node's Jobs, evicts its other pods, and skips the host if a PodDisruptionBudget refuses that.
   - >-
-    **23. If** ``rollout`` **or** ``reset`` **skips a Node with "still has jobs"**, it has waited an hour for the pods
+    **25. If** ``rollout`` **or** ``reset`` **skips a Node with "still has jobs"**, it has waited an hour for the pods
     of Jobs and pods without a controller. To evict them as before, set ``bcd_rollout_wait_for_jobs`` or
     ``bcd_reset_wait_for_jobs`` to false.
   - >-
-    **24. If you count on a change to branch 560 or later to bring the open kernel module**, set ``open: true``. A host
+    **26. If you count on a change to branch 560 or later to bring the open kernel module**, set ``open: true``. A host
     with the proprietary module now keeps it.
   - >-
-    **25. If** ``health`` **fails a host as "sick (cannot compute)"**, its installed driver is not loaded, does not
+    **27. If** ``health`` **fails a host as "sick (cannot compute)"**, its installed driver is not loaded, does not
     match its library, or lacks Fabric Manager. To let it pass as before, set ``bcd_health_fail_on``, or ``fail_on`` of
     ``gpu_health``, to ``replace``.
   - >-
-    **26. If** ``doctor`` **fails a host for a driver that cannot compute**, or for a sick GPU although ``health`` has
+    **28. If** ``doctor`` **fails a host for a driver that cannot compute**, or for a sick GPU although ``health`` has
     never run there, apply the fix that it prints. To only report failures, set ``bcd_doctor_fail_on``, or ``fail_on``
     of ``host_doctor``, to ``never``.
   - >-
-    **27. If** ``reboot`` **stops with "reboot installs no updates"**, run the ``patch`` command that it prints.
+    **29. If** ``reboot`` **stops with "reboot installs no updates"**, run the ``patch`` command that it prints.
     ``bcd_reboot_update_system`` or ``bcd_reboot_update_driver`` is true beside a request, or is an extra variable.
     ``patch`` also finishes an update, or a drain for one, that ``reboot`` began under an earlier release.
   - >-
-    **28. If a timer or an AWX schedule patches with** ``reboot``, move it to ``patch``, even in the middle of a round.
+    **30. If a timer or an AWX schedule patches with** ``reboot``, move it to ``patch``, even in the middle of a round.
     Delete ``bcd_reboot_request``, and set ``bcd_maintenance_unattended: true``. Rename ``bcd_reboot_update_*`` to
     ``bcd_patch_update_*``, and set one that you do not want to false. Then run
     ``sed -i 's/bcd[.]reboot/bcd.patch/; s/ -e bcd_reboot_request=[^)]*)//' /etc/systemd/system/bcd-patch.service`` and
     ``systemctl daemon-reload``. On AWX, give the template ``bcd patch`` the schedule, notifications, timeout and
     instance groups of ``bcd reboot``, and delete the old schedule.
   - >-
-    **29. If maintenance skips a host with "A reboot would end these virtual machines"**, name those that may restart
+    **31. If maintenance skips a host with "A reboot would end these virtual machines"**, name those that may restart
     with the host, or their containers, in ``bcd_maintenance_servers``. ``rollout``, ``reboot`` and ``reset`` used to
     end them, and ``patch`` a guest in a container. ``bcd_reboot_with_holds`` does not override this.
   - >-
-    **30. If maintenance skips a host with "A reboot would lose"** a mount, add that mount to ``/etc/fstab``. It was
-    mounted by hand, and a container, a pod, Docker's data or an enabled service uses it. They used to start on the
-    empty mount point.
-  - >-
-    **31. If you release a hold by dropping it from a list**, set ``exclusive: true`` on ``cdi_holds``, or
+    **32. If you release a hold by dropping it from a list**, set ``exclusive: true`` on ``cdi_holds``, or
     ``bcd_devices_exclusive: true`` for the role and ``converge``. A task's list or a play's variable now releases
     nothing. The host's ``bcd_devices_assignments`` releases only its own holds: not a task's, nor one that an earlier
     release bound and the variable has not listed since.
   - >-
-    **32. If a run fails for a hold that cannot be bound, or waits** as ``Busy`` or ``NotReady``, apply the fix that it
+    **33. If a run fails for a hold that cannot be bound, or waits** as ``Busy`` or ``NotReady``, apply the fix that it
     prints. To let it pass as before, set ``fail_on: never`` on ``cdi_holds``, or ``bcd_devices_fail_on: failed`` for
     the role and ``converge``. NodeSpecs are not affected.
   - >-
-    **33. If a release fails with "It cannot be released while"** a container runs, stop that container first. NodeSpecs
+    **34. If a release fails with "It cannot be released while"** a container runs, stop that container first. NodeSpecs
     are not affected.
   - >-
-    **34. If you have edited the assignment of a bound hold**, the next run replaces the hold, or fails while its
+    **35. If you have edited the assignment of a bound hold**, the next run replaces the hold, or fails while its
     container runs. The edit used to be ignored with a warning, as it still is in a NodeSpec. To keep the hold as it is,
     undo the edit.
   - >-
-    **35. If you read other tasks' devices from** ``cdi_devices`` of ``cdi_holds``, read ``cdi_devices`` of each entry
+    **36. If you read other tasks' devices from** ``cdi_devices`` of ``cdi_holds``, read ``cdi_devices`` of each entry
     of ``holds``. The result now has only the devices of the task's own assignments.
   - >-
-    **36. If a workload manager gets "Permission denied" for a hold's env file**, set ``bcd_config_env_file_group`` to
+    **37. If a workload manager gets "Permission denied" for a hold's env file**, set ``bcd_config_env_file_group`` to
     its group, and run ``enroll``. Only root and the group ``docker`` can read the file of a hold with an ``env``, also
     under a NodeSpec.
   - >-
-    **37. If a plain hold fails with "this host has no CDI spec from NVIDIA"**, converge ``container-toolkit`` with
+    **38. If a plain hold fails with "this host has no CDI spec from NVIDIA"**, converge ``container-toolkit`` with
     ``cdi: true``. NodeSpecs are not affected.
   - >-
-    **38. If** ``state: absent`` **fails with "Cannot be absent"**, write ``state: unmanaged``. ``hugepages``,
+    **39. If** ``state: absent`` **fails with "Cannot be absent"**, write ``state: unmanaged``. ``hugepages``,
     ``nvidia_driver``, ``fabric_manager``, ``gpu_settings``, ``mig_layout`` and ``container_toolkit`` leave their work
     in place.
   - >-
-    **39. If a task has** ``state: absent`` **and settings**, it now removes only those. To remove the whole unit, give
+    **40. If a task has** ``state: absent`` **and settings**, it now removes only those. To remove the whole unit, give
     no settings.
   - >-
-    **40. If a task and the inventory both report a change on every run**, they give one sysctl, kernel module option or
+    **41. If a task and the inventory both report a change on every run**, they give one sysctl, kernel module option or
     kernel argument different values, and the later one wins. Keep the setting in one of them.
   - >-
-    **41. If you have** ``holdKernel: true`` **and the module is not prebuilt**, as with DKMS, the host now gets no new
+    **42. If you have** ``holdKernel: true`` **and the module is not prebuilt**, as with DKMS, the host now gets no new
     kernel. To keep its kernel updates, remove ``holdKernel``.
-  - >-
-    **42. If a driver change must wait on a host where only a display or a monitor uses the driver**, set
-    ``bcd_converge_max_disruption: service``. ``bcd_converge_spare_driver: true`` no longer spares it, so the host gets
-    the new packages and needs a reboot.
   - >-
     **43. If a run says "This host limits its driver by"** apt's preferences or dnf's versionlock, lift the pin, or name
     a driver that it allows. bcd used to override the pin. Now a first installation or a change of ``branch`` or

@@ -145,7 +145,7 @@ def test_settings_that_no_longer_fit_skip_the_host_until_they_are_corrected(host
     apply(admin, {**FABRIC_AND_LIMIT, "gpu-settings": {"powerLimitWatts": 300, "gpus": [own_limit]}})
     gpu.uuid = gpu.uuid[:-1] + "f"  # a replaced card
     host.ask(("systemctl", "restart", "slurmd.service"))
-    assert "add gpu-settings to the rollout" in driver_change(site)().summary
+    assert "give it others that fit, or set gpu-settings: unmanaged" in driver_change(site)().summary
     assert host.machine.loaded == loaded
     assert host.faults() == []
     section = {**FABRIC_AND_LIMIT, **new_driver(host)}

@@ -183,8 +183,7 @@ OTHER_HARMLESS = {
 @pytest.mark.parametrize("case", OTHER_MISSING)
 def test_a_kernel_needs_the_loaded_modules_of_other_vendors(case):
     changes, advice = OTHER_MISSING[case]
-    host = updated_host({**ZFS, **changes})
-    host.programs["apt-get"] = pytest.fail  # it only has to exist
+    host = updated_host({**ZFS, **changes, "/etc/os-release": "ID=ubuntu\n"})
     boot = check_next_boot(host)
     assert list(boot.problems) == ["OtherModuleMissing"]
     assert advice in boot.message

@@ -90,7 +90,7 @@ def test_converge_prints_each_wait_with_a_command_that_ends_it(waiting):
     assert "after: /var/lib/bcd-hostconfig" not in played.out
     assert re.search(r"a-01 waits: cpu: .*?reboot the node\. To reboot, run: ", flat(played))
     # A user pastes one line. Where Ansible wraps the warning, bcd repeats the command.
-    reboot = re.search(r"ansible-playbook .*? --limit a-01 -e \S+", played.out + played.err)
+    reboot = re.search(r"ansible-playbook .*? --limit a-01( -e \S+)*", played.out + played.err)
     program, option, inventory, *arguments = shlex.split(reboot[0])
     assert program == "ansible-playbook"
     assert option == "-i"

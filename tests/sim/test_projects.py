@@ -122,8 +122,8 @@ def test_under_ansible_runner(tmp_path):
     project.run("ansible-runner run .. -p site.yml")
     # AWX shows the events. On a busy machine, ansible-runner's own stdout can lack a warning.
     shown = (json.loads(path.read_text())["stdout"] for path in tmp_path.glob("artifacts/*/job_events/*.json"))
-    advice = re.search(r"run the reboot playbook, adding(.*?=true)", "\n".join(shown))
-    project.write("../env/extravars", json.dumps(dict(re.findall(r"(\w+)=(\S+)", advice[1]))))
+    assert "To reboot, run the reboot playbook, adding bcd_hosts=node-01" in " ".join(" ".join(shown).split())
+    project.write("../env/extravars", json.dumps({"bcd_hosts": "node-01"}))
     project.run("ansible-runner run .. -p reboot.yml")
 
     assert project.host.read(BOOT_ID) != boot

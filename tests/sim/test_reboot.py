@@ -188,6 +188,7 @@ class TestARunInWhichHostsFail:
         variables = {name: {"bcd_pool": pool} for pool in cls.POOLS for name in (pool, f"after-{pool}")}
         variables.update({name: {"bcd_pool": name} for name in ("damaged", "private")})
         variables["stuck"]["bcd_reboot_timeout"] = "3s"
+        variables["after-resumed"]["bcd_reboot_skip_drained"] = False
         variables["resumed"].update(bcd_converge_overrides={"sysctl": {"vm.swappiness": 20}}, bcd_converge_known="cpu")
         hosts = converged.build(tmp_path_factory.mktemp("failures"), dict.fromkeys(variables, ISOLATED), variables)
         hosts.host("misbooting").change(misboot="other-loader")
@@ -261,14 +262,14 @@ def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Ma
     before = [state_of(hosts.host(name)) for name in variables]
     played = hosts.play("reboot", "--check", as_json=True)
     assert played.rc == 0, played.out
-    assert planned(played)[0].startswith("Reboot (4): a-01, x-01, y-01, b-01: A reboot is needed. cpu: ")
+    assert planned(played)[0].startswith("Reboot (4): a-01, x-01, b-01, y-01: A reboot is needed. cpu: ")
     assert planned(played)[1:4] == [
         "pool a: 3 hosts, at most 1 unavailable at a time, up to 1 per wave",
         "  wave 1: a-01",
         "  wave 2: b-01",
     ]
     assert f"Skipping c-01: {KEPT}" in planned(played)
-    assert end(played)["waves"] == [["a-01", "x-01", "y-01"], ["b-01"]]
+    assert end(played)["waves"] == [["a-01", "x-01"], ["b-01", "y-01"]]  # each pool begins with a canary
     assert end(played)["rebooted"] == []
     assert [state_of(hosts.host(name)) for name in variables] == before
 

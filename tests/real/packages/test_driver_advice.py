@@ -79,10 +79,9 @@ def test_hold_kernel_keeps_the_kernel_beside_any_module(stock, name):
     if name == "debian":
         host.real.enable("earlier")
     settings = {**example(name)["nvidia-driver"], "hold": True, "holdKernel": True}
-    if name == "suse":
-        settings.update(branch="580", allowNewKernel=True)
-        promises.converge_unit(DRIVER, host, settings)
-        host.boot()
+    if name == "suse":  # the newest driver would bring the newest kernel
+        host.real.enable("previous")
+        settings = {"version": NEW, "hold": True, "holdKernel": True}
     converge(host, settings)
     kernels = host.kernels()
     host.real.enable("main")

@@ -154,7 +154,7 @@ def test_modules_take_selectors_and_durations(run):
     assert "Put it in quotes" in unquoted["msg"]
     assert len([step for step in limit["steps"] if "400 W" in step["action"]]) == 2
     assert "(index 99) matches no GPU" in take["msg"]
-    assert exclude["state"] == "converged"
+    assert "slurmd is not installed" in exclude["pending"][0]["message"]  # so the selector was accepted
     assert drain["state"] == "converged"
     assert "Invalid bcd_verify_timeout 7200" in verify["msg"]
 

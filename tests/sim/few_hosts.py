@@ -67,7 +67,8 @@ def twin(source: str, target: str, name: str) -> None:
     for folder, _unused, files in os.walk(target + RECORDS):
         for one in files:
             path = os.path.join(folder, one)[len(target) :]
-            put(target, path, (read(target, path) or "").replace(before, after))
+            mode = os.stat(target + path).st_mode & 0o7777
+            put(target, path, (read(target, path) or "").replace(before, after), mode)
 
 
 class Converged:

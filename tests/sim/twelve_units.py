@@ -17,7 +17,7 @@ import copy
 import json
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -64,7 +64,9 @@ class Hosts(NamedTuple):
 
 
 @contextmanager
-def build(scratch: Path, names: list[str], gpus: int = 2, python: str = sys.executable) -> Iterator[Hosts]:
+def build(
+    scratch: Path, names: list[str], gpus: int = 2, python: str = sys.executable, holds: Sequence[Any] = ()
+) -> Iterator[Hosts]:
     """Converged hosts of these names below `scratch`, which holds no hosts yet; `python` runs their modules.
 
     The collection is copied first: what is edited meanwhile is neither converged with nor measured.
@@ -75,6 +77,8 @@ def build(scratch: Path, names: list[str], gpus: int = 2, python: str = sys.exec
         site = Site(scratch, cluster, PROFILE, gpus=(PRODUCT,) * gpus, nvswitch=NVSWITCHES)
         units = {**UNITS, "k8s-join": site.settings(**OF_WORKER)}
         _settle(site, units)
+        if holds and (ran := site.converge(units, bcd_devices_assignments=holds)).rc:
+            raise NotConverged(ran.text[-2000:])
         trees = {name: str(scratch / "trees" / name) for name in names}
         for name, tree in trees.items():
             _twin(site, tree, name)

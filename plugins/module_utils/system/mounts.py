@@ -19,6 +19,7 @@ NFS = ("nfs", "nfs4")
 # ZFS, GPFS and BeeGFS are missing here, because their own services mount them.
 SHARE = re.compile(r"nfs4?|cifs|smb3|ceph|lustre|wekafs|virtiofs|9p|fuse(\.(?!lxcfs).+)?")
 OF_SYSTEM = re.compile(r"/(etc|usr|var|sysroot)?|/(run(?!/media)|(var/)?snap|var/lib/(kubelet|containers))(/.*)?")
+OF_KUBELET = re.compile(r"/(pods/[^/]+/volume(s|-subpaths)|plugins/kubernetes\.io)/")  # below any --root-dir
 MAX_LINKS = 8
 
 
@@ -53,7 +54,7 @@ def read_manual_mounts(host: Host) -> set[str]:
     # An NFS client also mounts the exports below a share on demand.
     on_demand = [it.point for it in table if it.kind == "autofs" or (it.kind in NFS and it.point in at_boot)]
     storage = {it.point for it in table if it.is_disk or SHARE.fullmatch(it.kind)}
-    others = (point for point in storage - at_boot if not OF_SYSTEM.fullmatch(point))
+    others = (point for point in storage - at_boot if not (OF_SYSTEM.fullmatch(point) or OF_KUBELET.search(point)))
     return {point for point in others if not any(is_within(point, parent) for parent in on_demand)}
 
 

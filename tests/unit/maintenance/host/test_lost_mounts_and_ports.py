@@ -98,6 +98,9 @@ def test_a_mount_point_may_lie_behind_a_link():
         ("/home/a", "auto.home /home autofs\nnas:/a /home/a nfs4", "", []),
         ("/srv", "nas:/ /srv nfs4\nnas:/a /srv/a nfs4", "nas:/ /srv nfs4", []),
         ("/var/lib", ":/a /var/lib/docker/volumes/a/_data nfs", "", []),
+        ("/data", "nas:/a /data/kubelet/pods/1f/volumes/kubernetes.io~nfs/a nfs4", "", []),
+        ("/data", "/dev/sda /data/kubelet/pods/1f/volume-subpaths/a/main/0 ext4", "", []),
+        ("/data", "/dev/rbd0 /data/kubelet/plugins/kubernetes.io/csi/rbd/2e/globalmount ext4", "", []),
         ("/srv", "/dev/sdb /var/lib/docker ext4", "", ["/var/lib/docker"]),
     ],
 )

@@ -82,6 +82,7 @@ def worker(control_plane):
         worker.write(f"{AGENT}/etc/kubelet.conf.d/00-rke2-defaults.conf", json.dumps(defaults))
         worker.write(f"{AGENT}/server-ca.crt", (control_plane.pki / "ca.crt").read_text())
         worker.write(KUBECONFIG, KUBECONFIG_TEXT.format(server=control_plane.url), 0o600)
+        worker.write("/etc/fstab", "/dev/vdb /srv ext4 nofail\n")  # the disk of the kubelet's root
         worker.write("/usr/local/bin/login-node", LOGIN, 0o755)
         give_credential(worker, token=control_plane.node_token)
         worker.write("/etc/systemd/system/rke2-agent.service", UNIT)

@@ -26,12 +26,13 @@ def host(tmp_path):
 
 
 def k8s_join(host, **arguments):
-    task = {"bettercompute.bcd.k8s_join": arguments}
+    """The join may wait for its token."""
+    task = {"bettercompute.bcd.k8s_join": arguments, "register": "unit", "failed_when": "unit.reason is defined"}
     run_playbook([{"hosts": "all", "gather_facts": False, "tasks": [task]}], host)
 
 
 def test_packages_are_installed_and_held_until_the_unit_is_removed(host):
-    k8s_join(host, api_server="https://api.test", ca_cert_sha256=PIN, kubernetes_version="1.34")  # waits for a token
+    k8s_join(host, api_server="https://api.test", ca_cert_sha256=PIN, kubernetes_version="1.34")
     assert host.run("apt-mark showhold").stdout.split() == ["kubeadm", "kubectl", "kubelet"]
     assert all(map(host.exists, MANAGED_FILES))
     host.run("test -L /usr/bin/kubeadm; test -L /usr/bin/kubernetes-cni")

@@ -6,8 +6,10 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 from extensions.molecule.hardware import machine
+from extensions.molecule.hardware.project import PlaybookFailed
 from extensions.molecule.hardware.refusals import ALLOCATION
 from extensions.molecule.hold_checks import assert_cdi_spec_names_gpu, assert_service_gets_environment
 from tests.real.systemd.driver_state import parse_driver
@@ -71,7 +73,8 @@ def test_mig(project, host, request, record_property):
 
     request.addfinalizer(remove)
     if not machine.smallest_mig_profile(host, uuid):  # drivers before 550 list profiles only in MIG mode
-        project.set_mig_layout(uuid, "empty", bcd_converge_fail_on="failed")  # the toolkit may wait for a device
+        with suppress(PlaybookFailed):  # the toolkit may wait for a device, which fails the play's last task
+            project.set_mig_layout(uuid, "empty", bcd_converge_fail_on="failed")
     profile = machine.smallest_mig_profile(host, uuid)
     assert profile, "nvidia-smi mig -lgip lists no profiles."
     name, count = profile

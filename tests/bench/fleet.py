@@ -15,6 +15,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.text import counted
 from tests.bench import replay
 from tests.bench.cgroups import GROUPS, Groups
 from tests.bench.measure import (
@@ -38,6 +39,7 @@ IMPORT_TOLERANCE = 0.05  # the count has no noise
 CHECKOUT, RELEASE = "collections", "release"  # the collection paths, in the scratch directory
 PLAYBOOKS = {"converge": ROLE, "plan": "bettercompute.bcd.plan", "status": "bettercompute.bcd.status"}
 FROM_SPEC = "converge from NodeSpec files"
+HOLD = {"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [{"id": "1"}]}
 CONTROLLER_GOALS = {FROM_SPEC: 2.0, "plan": 2.5, "status": 2.0}
 PYTHON = os.path.realpath(sys.executable)  # the hosts' Python, without the virtual environment's packages
 CRI_SOCKET = "/run/containerd/containerd.sock"
@@ -47,7 +49,7 @@ TRIVIAL_MODULE = "from ansible.module_utils.basic import AnsibleModule\nAnsibleM
 
 def measure(rounds, hosts=HOSTS):
     """Return the processor time of a converged pass as a multiple of a module that does nothing."""
-    with _fleet(hosts) as (scratch, run):
+    with _fleet(hosts, _playbooks) as (scratch, run):
         (scratch / "library").mkdir()
         (scratch / "library" / "trivial.py").write_text(TRIVIAL_MODULE)
         plays = {
@@ -82,7 +84,7 @@ def measure(rounds, hosts=HOSTS):
 
 def measure_scale():
     """Yield the controller's memory and time for 1,000 hosts with 50 forks."""
-    with _fleet(64, with_release=True) as (_scratch, run):
+    with _fleet(64, _playbooks, with_release=True) as (_scratch, run):
         with long_step("Warming up"):
             for version in (RELEASE, CHECKOUT):
                 run(ROLE, 64, 50, True, version=version)
@@ -98,31 +100,58 @@ def measure_scale():
         yield Figure("controller CPU", thousand["controller"] / released["controller"], of_release=True)
 
 
-def measure_against_release(rounds, hosts=10):
-    """Yield the processor time and the imports of each playbook as multiples of the newest release's."""
-    with _fleet(hosts, with_release=True) as (scratch, run):
-        plays = {**PLAYBOOKS, FROM_SPEC: ROLE}
+def measure_against_release(rounds):
+    """Yield the processor time and the imports of each job as multiples of the newest release's."""
+    with _fleet(HOSTS, _write_jobs, with_release=True, holds=[HOLD]) as (scratch, run):
+        plays = _write_jobs(scratch)
         empty = write_play(scratch / "empty.yml", [])
 
-        def run_case(name, case, is_warm_up, count=hosts, **options):
+        def run_case(name, count, case, is_warm_up, **options):
             play, version = (empty, CHECKOUT) if case == "empty" else (plays[name], case)
-            return run(play, count, 1, is_warm_up, from_spec=name == FROM_SPEC, version=version, **options)
+            return run(play, count, 20, is_warm_up, from_spec=name == FROM_SPEC, version=version, **options)
 
         def over_empty(cost, *sides):
             empty, checkout, release = (sum(case[side] for side in sides) for case in cost.values())
             return checkout - empty, release - empty
 
-        # One playbook after another: the first run with other input saves that, which would count against one side.
+        # One job after another: the first run with other input saves that, which would count against one side.
+        cases = ("empty", CHECKOUT, RELEASE)
         for name in plays:
-            cost = medians(f"{name} beside the release", ("empty", CHECKOUT, RELEASE), rounds, partial(run_case, name))
-            for label, sides in (("controller", ["controller"]), ("host and its programs", ["host", "tools"])):
-                checkout, release = over_empty(cost, *sides)
-                yield Figure(f"{name}: {label}", checkout / release, at_most=1.0, of_release=True)
-            imports = {case: _count_imports(partial(run_case, name, case, False, count=1)) for case in cost}
+            for count in (1, HOSTS):
+                label = f"{name} on {counted(count, 'host')}"
+                checkout, release = over_empty(medians(label, cases, rounds, partial(run_case, name, count)), *GROUPS)
+                yield Figure(f"{label}, {checkout:.2f} seconds", checkout / release, at_most=1.0, of_release=True)
+            imports = {case: _count_imports(partial(run_case, name, 1, case, False)) for case in cases}
             for side in ("controller", "host"):
                 checkout, release = over_empty(imports, side)
                 label = f"{name}: {checkout} imported modules on the {side}"
                 yield Figure(label, checkout / release, at_most=1.0, of_release=True, tolerance=IMPORT_TOLERANCE)
+
+
+def _playbooks(_scratch):
+    return {**PLAYBOOKS, FROM_SPEC: ROLE}
+
+
+def _write_jobs(scratch):
+    """Return the play of each job. The NodeSpec is last, because it takes over what the others have set."""
+    folder = scratch / "jobs"  # Ansible would prefer a folder `collections` beside a play to the release
+    folder.mkdir(exist_ok=True)
+
+    def role(name, **variables):
+        return {"ansible.builtin.import_role": {"name": f"bettercompute.bcd.{name}"}, "vars": variables}
+
+    def play(name, task):
+        return write_play(folder / f"{name}.yml", [task])
+
+    return {
+        **PLAYBOOKS,
+        "doctor": "bettercompute.bcd.doctor",
+        "the role bcd_converge": play("role", role("bcd_converge")),
+        "the module sysctl": play("sysctl", {"bettercompute.bcd.sysctl": {"values": twelve_units.UNITS["sysctl"]}}),
+        "the module cdi_holds": play("holds", {"bettercompute.bcd.cdi_holds": {"assignments": [HOLD]}}),
+        "the role bcd_devices": play("devices", role("bcd_devices", bcd_devices_assignments=[HOLD])),
+        FROM_SPEC: ROLE,
+    }
 
 
 def _count_imports(run):
@@ -133,14 +162,18 @@ def _count_imports(run):
 
 
 @contextmanager
-def _fleet(tree_count, with_release=False):
-    """Yield a scratch directory and `run(play, hosts, forks, is_warm_up)`. Hosts beyond `tree_count` share trees."""
+def _fleet(tree_count, jobs, with_release=False, holds=()):
+    """Yield a scratch directory and `run(play, hosts, forks, is_warm_up)`. Hosts beyond `tree_count` share trees.
+
+    The hosts' programs answer what the plays of `jobs(scratch)` ask.
+    """
     progress(f"Setting up {tree_count} simulated hosts")
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bcd-bench-", dir="/dev/shm")))
         groups = Groups(scratch.name)
         stack.callback(groups.remove)
-        hosts = stack.enter_context(twelve_units.build(scratch, [f"node-{at:03}" for at in range(tree_count)]))
+        names = [f"node-{at:03}" for at in range(tree_count)]
+        hosts = stack.enter_context(twelve_units.build(scratch, names, holds=holds))
         trees = list(hosts.trees.values())
         for tree in trees:
             put(tree, "/proc/self/fd/0", "")  # without this directory, subprocess closes descriptors one by one
@@ -184,13 +217,11 @@ def _fleet(tree_count, with_release=False):
             return {**cpu, "wall": seconds, "peak": groups.peak("controller")}
 
         replay.record(trees[0])
-        for playbook in PLAYBOOKS.values():
-            run(playbook, 1, 1, True)
-        run(ROLE, 1, 1, True, from_spec=True)
         if with_release:
             install_release(scratch / RELEASE)
-            for playbook in PLAYBOOKS.values():
-                run(playbook, 1, 1, True, version=RELEASE)
+        for name, play in jobs(scratch).items():
+            for version in (CHECKOUT, RELEASE) if with_release else (CHECKOUT,):
+                run(play, 1, 1, True, from_spec=name == FROM_SPEC, version=version)
         answers = replay.recorded(trees[0])
         for name, tree in hosts.trees.items():
             replay.install(tree, json.loads(json.dumps(answers).replace("node-000", name)))

@@ -66,19 +66,17 @@ def _measure_row(scratch, row, playbooks, rounds):
         with long_step(f"Patching with {row.title}: {case}"):
             return _patch_server(scratch, row, *playbooks[case], is_kernel_early=case == "bcd")
 
-    cases = list(playbooks) if row.has_kernel else ["bcd", "plain"]
-    cost = medians(f"Outages with {row.title}", cases, rounds, run, warms_up=False)
+    cost = medians(f"Outages with {row.title}", playbooks, rounds, run, warms_up=False)
     bcd = cost["bcd"]["outage"]
     plain = cost["plain"]["outage"]
     name = f"time out of service with {row.title}"
     yield Figure(f"{name}, × the plain playbook", bcd / plain, at_most=row.goal)
     yield Figure(f"{name}, seconds", bcd)
     yield Figure("the plain playbook, seconds", plain)
-    if row.has_kernel:
-        release = cost["release"]["outage"]
-        yield Figure("the release, seconds", release)
-        yield Figure("the release, × the plain playbook", release / plain)
-        yield Figure(name, bcd / release, of_release=True)
+    release = cost["release"]["outage"]
+    yield Figure("the release, seconds", release)
+    yield Figure("the release, × the plain playbook", release / plain)
+    yield Figure(name, bcd / release, of_release=True)
     yield Figure("the mirror's measured speed, Mbit/s", cost["plain"]["speed"])
 
 

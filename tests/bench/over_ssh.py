@@ -156,13 +156,13 @@ def _measure_inside(root, scratch, rounds):
     # Each bind follows a release of the hold.
     short["unbind"] = short["bind, released"] = short["unbind, released"] = short["bind"]
     short["role, released"] = short["role"]
-    released = {"ANSIBLE_COLLECTIONS_PATH": install_release(scratch / "release")}
     generations = itertools.count(1)
     long = {
         "module": [ROLE, "--extra-vars", "bcd_program_pass=false"],
         "ansible.posix": [write_play(scratch / "peer.yml", [loop])],
     }
     [peers] = PEERS.glob("lib/python*/site-packages")
+    released = {"ANSIBLE_COLLECTIONS_PATH": f"{install_release(scratch / 'release')}:{peers}"}
     settings = {
         "ANSIBLE_COLLECTIONS_PATH": f"{TOP / '.build'}:{peers}",
         "ANSIBLE_INVENTORY": str(scratch / "inventory.json"),

@@ -16,7 +16,7 @@ from pathlib import Path
 
 PROGRAMS = "/usr/local/sbin"
 RECORDING, UNEXPECTED = "/var/lib/bench-recording", "/var/lib/bench-unexpected"
-TEMPORARY_FOLDER = re.compile(r"bcd-ask-\w{8}")  # has a new name in each pass
+VARYING = re.compile(r"bcd-ask-\w{8}|_BOOT_ID=\w+")  # from pass to pass, or from host to host
 RECORDER = f"""#!/.sim/python -IS
 import io, json, os, sys
 sys.path.insert(0, "/.sim/lib")
@@ -56,7 +56,7 @@ def _script(answers):
     reads_input = any(given for _arguments, given, *_rest in answers)
     lines = ["#!/bin/sh", "echo $$ > /.sim/tools", f'case "$*<{"$(cat)" if reads_input else ""}" in']
     for arguments, given, status, out, err in answers:
-        pattern = "*".join(map(shlex.quote, TEMPORARY_FOLDER.split(f"{arguments}<{given.rstrip()}")))
+        pattern = "*".join(map(shlex.quote, VARYING.split(f"{arguments}<{given.rstrip()}")))
         lines.append(f"{pattern}) printf %s {shlex.quote(out)}; printf %s {shlex.quote(err)} >&2; exit {status};;")
     return "\n".join([*lines, "esac", f'echo "$0 $*" >> {UNEXPECTED}', "exit 99", ""])
 

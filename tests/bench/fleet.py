@@ -124,6 +124,8 @@ def measure_against_release(rounds):
             imports = {case: _count_imports(partial(run_case, name, 1, case, False)) for case in cases}
             for side in ("controller", "host"):
                 checkout, release = over_empty(imports, side)
+                if not release:  # it runs an ordinary module, whose imports on the host are not logged
+                    continue
                 label = f"{name}: {checkout} imported modules on the {side}"
                 yield Figure(label, checkout / release, at_most=1.0, of_release=True, tolerance=IMPORT_TOLERANCE)
 

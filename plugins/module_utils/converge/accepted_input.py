@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..engine.codes import DISRUPTIONS
 from ..engine.outcome import Outcome
@@ -25,10 +25,12 @@ from ..engine.plan import Hook, Plan, Unit
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import K8S_JOIN
 from ..errors import BcdError, Refused
-from ..holds.aliases import Selections
 from .option_records import kept_part
 from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .summary import UnitRequest
+
+if TYPE_CHECKING:
+    from ..holds.aliases import Selections
 
 
 def is_refused(outcome: Outcome) -> bool:

@@ -15,8 +15,6 @@ from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, KERNEL_MODULES, MIG_LAYOUT
 from ..errors import StepFailed
-from ..nvidia.pci import has_taken_all
-from ..nvidia.skip import is_skipped
 
 # container-toolkit asks `is_skipped` itself, because it has files to remove on such a host.
 SKIPPED_UNITS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING)
@@ -29,6 +27,9 @@ def fit_to_host(unit: Unit, settings: Mapping[str, Any], host: Host, records: St
         return unit
     if unit.name == KERNEL_MODULES and not _driver_modules(settings):
         return unit
+    from ..nvidia.pci import has_taken_all  # not for a task such as sysctl
+    from ..nvidia.skip import is_skipped
+
     try:
         history = History(given=context, applied=records.applied(), is_image=host.is_image)
     except StepFailed:  # the loop reports it

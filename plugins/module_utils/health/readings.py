@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
-from xml.etree import ElementTree
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..engine.host import Host
 from ..errors import Hung, NotReady, StepFailed
@@ -21,6 +20,9 @@ from ..nvidia.smi.errors import quoted
 from ..nvidia.smi.per_gpu import Row, query_gpu_rows
 from .verdicts import ECC_ERRORS, FABRIC_DEGRADED, FABRIC_UNHEALTHY, LOST, RECOVERY_RESET
 from .xids import recovery_code
+
+if TYPE_CHECKING:
+    from xml.etree import ElementTree
 
 Problems = Mapping[str, str]  # messages by code
 
@@ -104,6 +106,8 @@ def _selections(responding: list[Gpu], total: int) -> list[tuple[str, ...]]:
 
 def parse_report(text: str) -> dict[str, Problems]:
     """Parse `nvidia-smi -q -x` into the problems of each GPU, by PCI address. Raises StepFailed."""
+    from xml.etree import ElementTree  # not for a converged pass
+
     try:
         gpus = ElementTree.fromstring(text).findall("gpu")
     except ElementTree.ParseError as error:

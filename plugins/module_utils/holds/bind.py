@@ -25,8 +25,9 @@ from .assignment import BINDINGS, KUBERNETES, SLOT_ID, Assignment, Device, Limit
 from .cdi_edits import require_readable, require_usable
 from .conflicts import Claims, Failure, ResolvedDevice, resolve_devices, unsupported_device
 from .edits import fill_from_assignment
-from .env_access import env_mode, group_steps
+from .env_access import group_steps
 from .env_file import env_error, env_notes
+from .env_privacy import env_mode, env_path
 from .keep import PlanContext, finish_bind, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
 from .passthrough import passthrough_owners
@@ -344,7 +345,7 @@ class Binder:
         files = (
             (record_path(name), HOLD_FILES.render(held), HOLD_FILES.mode, f"binding {name}{unchecked}"),
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
-            (cdi_spec.env_path(name), env, env_mode(env), f"env file of {name}"),
+            (env_path(name), env, env_mode(env), f"env file of {name}"),
         )
         steps = [write(path, text, f"Write {path}: {purpose}", mode=mode) for path, text, mode, purpose in files]
         others = self._users(wanted, resolved, Verdict.NOTE)

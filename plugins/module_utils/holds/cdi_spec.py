@@ -18,7 +18,7 @@ from ..errors import StepFailed
 from ..nvidia.cdi.spec import VENDOR_KIND
 from ..nvidia.cdi.validation import minimum_version, spec_errors
 from ..nvidia.cdi.versions import VERSIONS
-from ..nvidia.claims import CDI, DEVICE_ID, ENV_FILES, EVERY_GPU_HELD, KIND, spec_devices
+from ..nvidia.claims import CDI, DEVICE_ID, EVERY_GPU_HELD, KIND, spec_devices
 from ..nvidia.gpu import GPU, MIG, is_slot
 from ..nvidia.mps import PIPE
 from .assignment import HOLD, KUBERNETES, RESERVED_VARIABLES, SLOT, Device, Limits
@@ -78,10 +78,6 @@ def spec_path(allocation: str) -> str:
 def releasing_spec_path(allocation: str) -> str:
     """Return where a Kubernetes hold's spec stays during its release. Runtimes read it, but it is no longer a hold."""
     return f"{CDI}/bcd.releasing.{allocation}.json"
-
-
-def env_path(allocation: str) -> str:
-    return f"{ENV_FILES}/{allocation}.env"
 
 
 def cgroup_parent(held: Held) -> str:
@@ -212,11 +208,6 @@ def render_env_file(held: Held, visible: Sequence[str], mps: bool) -> str:
     }
     lines = [f"{name}={value}" for name, value in values.items() if value]
     return "".join(f"{line}\n" for line in (*lines, *held.env))
-
-
-def parse_assigned_env(text: str) -> tuple[str, ...]:
-    """Return the lines of an env file that came from the assignment."""
-    return tuple(line for line in text.split("\n") if line and line.partition("=")[0] not in RESERVED_VARIABLES)
 
 
 def spec_notes(

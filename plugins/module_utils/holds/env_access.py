@@ -9,28 +9,18 @@ A write leaves the file to root, and the group follows in a step of its own. So 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from stat import S_IROTH
 
 from ..engine.host import Host
 from ..engine.root_config import read_host_config
 from ..engine.step import Effect, Step, command_line, run, write
 from ..errors import Refused, StepFailed
 from ..installation import CONFIG
-from ..nvidia.claims import ENV_FILES
 from ..trust.config import ENV_GROUP_KEY
-from .assignment import ALLOCATION
-from .cdi_spec import env_path, parse_assigned_env
+from .env_privacy import PRIVATE_MODE, env_mode, env_path
 from .state import EnvAccess
 
-PUBLIC_MODE = 0o644
-PRIVATE_MODE = 0o640
 DEFAULT_GROUP = "docker"
 ROOT_GID = "0"
-
-
-def env_mode(text: str) -> int:
-    """Return the mode of an env file with this text."""
-    return PRIVATE_MODE if parse_assigned_env(text) else PUBLIC_MODE
 
 
 def read_env_access(host: Host, allocations: Sequence[str]) -> EnvAccess:
@@ -93,13 +83,3 @@ def write_env_file(host: Host, allocation: str, text: str) -> bool:
     for step in steps:
         host.apply(step)
     return is_rewritten or bool(steps)
-
-
-def read_exposed(host: Host) -> dict[str, str]:
-    """Return the text of each env file whose assigned lines every account can read, by allocation."""
-    files = {name.removesuffix(".env"): host.file(f"{ENV_FILES}/{name}") for name in host.names(ENV_FILES)}
-    return {
-        allocation: file.text
-        for allocation, file in files.items()
-        if ALLOCATION.fullmatch(allocation) and file and file.mode & S_IROTH and env_mode(file.text) == PRIVATE_MODE
-    }

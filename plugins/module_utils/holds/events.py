@@ -26,7 +26,8 @@ from ..engine.step import fail, remove
 from ..errors import StepFailed, Unreadable
 from ..formats.canonical_json import canonical
 from .assignment import ALLOCATION, Section
-from .cdi_spec import cdi_name, env_path, spec_path
+from .cdi_spec import cdi_name, spec_path
+from .env_privacy import env_path
 from .state import BINDING, Event, Held, Release
 
 BOUND = "AllocationBound"

@@ -21,8 +21,9 @@ from .assignment import HOLD, Assignment, Section, passthrough_name
 from .cdi_edits import default_ceiling, require_usable, runtime_notes
 from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
 from .edits import changed_keys, fill_from_assignment
-from .env_access import PRIVATE_MODE, env_mode, group_steps
+from .env_access import group_steps
 from .env_file import env_error
+from .env_privacy import PRIVATE_MODE, env_mode, env_path
 from .events import Journal, bound_event, failed_event
 from .kubernetes_releases import ReleaseOutcomes
 from .record import DAMAGED_SUFFIX, HOLD_FILES, record_path
@@ -177,7 +178,7 @@ def _ensure_file(
 
 def _ensure_env_file(context: PlanContext, held: Held, text: str) -> None:
     """Plan the env file and its group. Without the group, the file stays with root and the other repairs go on."""
-    path = cdi_spec.env_path(held.allocation)
+    path = env_path(held.allocation)
     _ensure_file(context, path, text, held.env_text, held, mode=env_mode(text))
     if env_mode(text) != PRIVATE_MODE:
         return
@@ -200,7 +201,7 @@ def finish_bind(context: PlanContext, held: Held) -> None:
 
 def _restore_env(context: PlanContext, held: Held) -> None:
     """Restore the env file of a hold whose devices are not visible now, from its CDI spec if possible."""
-    if held.env_text and cdi_spec.env_path(held.allocation) not in held.damaged_files:
+    if held.env_text and env_path(held.allocation) not in held.damaged_files:
         _ensure_env_file(context, held, held.env_text)
         return
     visible = cdi_spec.parse_visible_devices(held.spec_text or "")

@@ -26,9 +26,10 @@ from ..engine.step import fail, remove, write
 from . import kubernetes_releases, passthrough, slices
 from .assignment import BINDINGS, HOLD, KUBERNETES, Assignment, Device, Section
 from .bind import Binder
-from .cdi_spec import env_path, hold_from_spec, releasing_spec_path, spec_path
+from .cdi_spec import hold_from_spec, releasing_spec_path, spec_path
 from .conflicts import Failure, unsupported_device
 from .edits import edited_holds
+from .env_privacy import env_path
 from .events import Journal, released_event
 from .keep import PlanContext, plan_kept_holds
 from .record import HOLD_FILES, record_path

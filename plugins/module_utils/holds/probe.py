@@ -41,9 +41,10 @@ from ..tenants.table import Action
 from ..units.container_toolkit.config import ACCEPT_VARIABLE, CDI_ONLY, CONFIG, parse_toolkit_config
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Assignment, Section
 from .cdi_edits import drop_devices_without_edits
-from .cdi_spec import RELEASING_SPEC, env_path, hold_from_spec, parse_assigned_env, spec_path
+from .cdi_spec import RELEASING_SPEC, hold_from_spec, spec_path
 from .edits import edited_holds, leaving_holds
-from .env_access import env_mode, read_env_access
+from .env_access import read_env_access
+from .env_privacy import env_mode, env_path, parse_assigned_env
 from .events import read_events
 from .kubernetes_releases import pod_users, read_releases, unknown_users
 from .passthrough import gpus_on_vfio

@@ -9,7 +9,6 @@ Registration is read from the GPUs, because a running Fabric Manager does not pr
 from __future__ import annotations
 
 from typing import NamedTuple
-from xml.etree import ElementTree
 
 from ..engine.host import Host
 from ..engine.predicted_host import deferred, is_known
@@ -137,6 +136,8 @@ def parse_fabric(text: str) -> tuple[FabricState, ...]:
     """Parse `nvidia-smi -q -x`; empty text means no GPU. Raise StepFailed if it is truncated or omits a GPU."""
     if not text.strip():
         return ()
+    from xml.etree import ElementTree  # not for a host without a fabric
+
     try:
         log = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:

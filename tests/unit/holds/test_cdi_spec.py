@@ -15,15 +15,14 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.cdi_edits 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.cdi_spec import (
     cgroup_parent,
     device_name,
-    env_path,
     hold_from_spec,
-    parse_assigned_env,
     parse_visible_devices,
     render,
     render_env_file,
     spec_notes,
     spec_path,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.env_privacy import env_path, parse_assigned_env
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.state import Vendor
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cdi.validation import spec_errors
 from tests import captures

@@ -20,8 +20,9 @@ from ...engine.host import Host, fix_hint
 from ...engine.reconcile import Goal, converge
 from ...errors import Refused, StepFailed
 from ...holds.cdi_edits import drop_devices_without_edits
-from ...holds.cdi_spec import env_path, spec_path
+from ...holds.cdi_spec import spec_path
 from ...holds.env_access import write_env_file
+from ...holds.env_privacy import env_path
 from ...holds.record import record_path
 from ...holds.slices import NAME, cgroup_path
 from ...holds.submitted_spec import collect_vendor_edits, submitted_env_error, submitted_spec_error

@@ -9,7 +9,7 @@ from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...errors import BcdError
 from ...formats.text import join_first
-from ...holds.env_access import read_exposed, write_env_file
+from ...holds.env_privacy import read_exposed
 
 
 def protect_env_files(host: Host, records: StateFiles) -> list[str]:
@@ -18,6 +18,7 @@ def protect_env_files(host: Host, records: StateFiles) -> list[str]:
     if not exposed:
         return []
     from ...converge.devices.holds_service import PROGRAM, converge_boot_service
+    from ...holds.env_access import write_env_file
 
     warnings = [
         f"Every account could read the env of {join_first(exposed, 5)} until now. Replace any secret that it has."

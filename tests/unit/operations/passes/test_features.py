@@ -17,22 +17,35 @@ from tests.unit.converge.guarded import UNITS, GuardedHost
 MODULE_UTILS = request.__name__.removesuffix(".entry.program.request")
 FEATURE_LAYERS = ("entry", "maintenance", "operations")
 CORE = {"entry.program", "operations.passes"}
-IMPORTS = """
-import sys
-sys.path.insert(0, sys.argv[1])
-import bcd.entry.program.request
-from bcd.operations.passes import holds, section, unit_module
-print(*sys.modules)
-"""
+HANDLERS = "import bcd.entry.program.request; from bcd.operations.passes import holds, section, unit_module"
+
+
+def imported_by(code, folder):
+    (folder / "bcd").symlink_to(Path(request.__file__).parents[2])
+    script = f"import sys; sys.path.insert(0, sys.argv[1]); {code}; print(*sys.modules)"
+    return subprocess.check_output([sys.executable, "-ISB", "-c", script, str(folder)], text=True).split()
 
 
 @pytest.mark.slow
 def test_the_handlers_of_a_pass_import_no_feature_and_no_unit(tmp_path):
-    (tmp_path / "bcd").symlink_to(Path(request.__file__).parents[2])
-    loaded = subprocess.check_output([sys.executable, "-ISB", "-c", IMPORTS, str(tmp_path)], text=True).split()
+    loaded = imported_by(HANDLERS, tmp_path)
     folders = {".".join(name.split(".")[1:3]) for name in loaded if name.startswith("bcd.")}
     assert {name for name in folders if name.partition(".")[0] in FEATURE_LAYERS} == {"entry", "operations", *CORE}
     assert [name for name in loaded if name.startswith("bcd.units.") and name.endswith(".unit")] == []
+
+
+@pytest.mark.slow
+def test_no_unit_imports_xml_before_it_has_some_to_parse(tmp_path):
+    units = "from bcd.engine.unit_names import ORDER; from bcd.units.registry import unit; list(map(unit, ORDER))"
+    loaded = imported_by(f"{HANDLERS}; {units}", tmp_path)
+    assert {"bcd.nvidia.fabric", "bcd.units.fabric_manager.unit"} <= set(loaded)
+    assert "xml" not in loaded
+
+
+@pytest.mark.slow
+def test_a_units_task_imports_neither_the_tenants_nor_the_specs_of_holds(tmp_path):
+    loaded = imported_by("from bcd.operations.passes import exposed_env, unit_module", tmp_path)
+    assert {"bcd.tenants", "bcd.holds.cdi_spec", "bcd.nvidia.smi"}.isdisjoint(loaded)
 
 
 def test_a_converged_pass_loads_no_feature(monkeypatch):

@@ -96,8 +96,8 @@ def repaired(guest, bcd, section, address, rebooted):
 def removed(guest, bcd, section, repaired):
     """A pass without the kernel units, after the VM has ended.
 
-    The device that returns to the host has the ID of a Kepler GPU, so nvidia-driver refuses it.
+    The device that returns to the host has the ID of a Kepler GPU, which the driver does not support.
     """
     guest.run("systemctl stop vm")
     kept = {unit: section[unit] for unit in ("nvidia-driver", "container-toolkit")}
-    return bcd.converge({**kept, "hugepages": {"pages1g": 0, "pages2m": 0}}, may_fail=True)
+    return bcd.converge({**kept, "hugepages": {"pages1g": 0, "pages2m": 0}})

@@ -98,7 +98,8 @@ def test_drift_is_repaired_and_the_other_units_are_left_alone(guest, repaired):
 
 @pytest.mark.matrix
 def test_removed_units_leave_no_files_or_boot_arguments(guest, removed):
-    assert removed.result["unconverged"] == ["kernel-arguments", "nvidia-driver"], removed.messages
+    assert removed.result["unconverged"] == ["kernel-arguments"], removed.messages
+    assert "does not support GPU" in removed.messages
     assert list(removed.pending["kernel-arguments"]) == ["RebootRequired"]
     assert pools(guest, KIB_2M) == [0, 0]
     assert pools(guest, KIB_1G) == [0, 0]

@@ -307,7 +307,7 @@ def test_the_advice_for_a_superseded_kernel_without_headers(make_site):
     units = units_for(host, "595", hold=True)
     converge(site, units)
     host.begin_month(1)
-    host.shell("apt-get update && apt-get install linux-image-amd64")
+    host.shell("apt-get update && apt-get -o APT::Get::Upgrade-By-Source-Package=false install linux-image-amd64")
     host.begin_month(2)
     assert "bettercompute.bcd.patch" in printed(site.admin.converge(units))
 

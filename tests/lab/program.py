@@ -33,8 +33,8 @@ class Account:
         self.guest = guest
         self.prefix = ("setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups")
 
-    def converge(self, units, may_fail=False):
-        result = self._converge({"host": units}, may_fail)["host"]
+    def converge(self, units):
+        result = self._converge({"host": units})["host"]
         return Run(0, [{"result": result}], int(result["changed"]), json.dumps(result))
 
     def hold(self, assignments):
@@ -46,8 +46,8 @@ class Account:
         code = source.replace(MODULE_UTILS, "bcd").encode()
         return json.loads(self.guest.run(*self.prefix, "python3", "-IBc", path, *arguments, stdin=code).stdout)
 
-    def _converge(self, spec, may_fail=False):
+    def _converge(self, spec):
         command = (*self.prefix, "/usr/local/sbin/bcd", "converge", "--json", "--spec=-")
         done = self.guest.run(*command, stdin=json.dumps(spec).encode(), check=False)
-        assert done.returncode in ({0, 1, 2} if may_fail else {0, 2}), done.stdout + done.stderr  # 2: waiting
+        assert done.returncode in {0, 2}, done.stdout + done.stderr  # 2: waiting
         return json.loads(done.stdout)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 
 import yaml
@@ -33,3 +34,10 @@ def test_no_shipped_task_lists_the_options() -> None:
     assert [
         path for path in files if re.search(r"bcd\.(host_plan|host_section|cdi_holds):", path.read_text("utf-8"))
     ] == []
+
+
+def test_no_variable_is_named_with_only_an_underscore() -> None:
+    """The pylint of ansible-test refuses that name, and takes too long for CI."""
+    texts = {path: path.read_text("utf-8") for path in (TOP / "plugins").rglob("*.py")}
+    trees = {path: ast.parse(text) for path, text in texts.items() if re.search(r"\b_\b", text)}
+    assert [path for path, tree in trees.items() if any(getattr(it, "id", "") == "_" for it in ast.walk(tree))] == []

@@ -69,7 +69,7 @@ def _acquire(host: Host, lock: int, wait: float, path: str) -> None:
 
 
 def _try_for(host: Host, lock: int, seconds: float) -> bool:
-    for _ in poll(host, seconds, 0.2):
+    for _waited in poll(host, seconds, 0.2):
         with suppress(BlockingIOError, PermissionError):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return True

@@ -41,7 +41,7 @@ def run_when_unlocked(host: Clock, run: Callable[[], Answer], argv: tuple[str, .
         return run()
     wait = min(timeout, WAIT_SECONDS)
     error = ""
-    for _ in poll(host, wait, RETRY_SECONDS):
+    for _waited in poll(host, wait, RETRY_SECONDS):
         answer = run()
         if strip_env(argv)[0] == "apt-mark" and answer.rc == -signal.SIGPIPE:  # dpkg left before it read its input
             error = error or "dpkg refuses apt-mark's request"

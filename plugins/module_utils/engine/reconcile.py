@@ -496,7 +496,7 @@ class _Pass:
         """Poll for up to `step.settle` seconds until a barrier has taken effect."""
         if not step.settle:
             return
-        for _ in poll(self.host, step.settle, POLL_SECONDS):
+        for _waited in poll(self.host, step.settle, POLL_SECONDS):
             if self._has_settled(step):
                 return
             self.answers.clear()

@@ -78,7 +78,9 @@ def _read_variables(host: Host, pids: Iterable[str]) -> dict[str, str]:
     for pid in pids:
         with suppress(Unreadable):  # it is exiting
             entries = (entry.partition("=") for entry in (host.read(f"/proc/{pid}/environ") or "").split("\0"))
-            variables = {name: value for name, _, value in entries if name in (HOLD_VARIABLE, docker.VISIBLE_DEVICES)}
+            variables = {
+                name: value for name, _equals, value in entries if name in (HOLD_VARIABLE, docker.VISIBLE_DEVICES)
+            }
             if variables:
                 return variables
     return {}

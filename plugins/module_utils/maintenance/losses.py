@@ -105,7 +105,7 @@ def _find_broken(host: Host, names: Sequence[str], problems: Mapping[Entry, str]
 
 def _await_services(host: Host, names: Sequence[str], timeouts: ReadinessTimeouts, essential: Sequence[Entry]) -> None:
     """Wait until the boot has started the services, or a declared server has failed."""
-    for _ in poll(host, timeouts.ready_timeout, POLL_SECONDS):
+    for _waited in poll(host, timeouts.ready_timeout, POLL_SECONDS):
         if not is_any_starting(CachedHost(host), names) or find_failed(host, essential):
             return
 
@@ -145,7 +145,7 @@ def _await_boot(host: Host, before: Workloads, timeouts: ReadinessTimeouts, esse
     missing: list[str] = []
     if not (before["containers"] or before["rootless"] or before["guests"]):
         return missing
-    for _ in poll(host, timeouts.stable_time, POLL_SECONDS):
+    for _waited in poll(host, timeouts.stable_time, POLL_SECONDS):
         now = read_workloads(CachedHost(host))
         missing = [f"virtual machine {name}" for name in before["guests"] if name not in now["guests"]]
         missing += [f"container {name}" for name in _missing_rootless(before["rootless"], now["rootless"])]

@@ -69,7 +69,7 @@ def _converge(goal: Goal, check_mode: bool) -> Outcome:
 def _wait_for_jobs(host: machine.Host, timeout: int) -> None:
     """Wait without the host's lock, because jobs can run for days and other passes must go on."""
     answered = host.clock()
-    for _ in poll(host, timeout, 1, growth=1.5, max_pause=MAX_POLL_SECONDS):
+    for _waited in poll(host, timeout, 1, growth=1.5, max_pause=MAX_POLL_SECONDS):
         try:
             node = probe(host).node
         except StepFailed:

@@ -146,7 +146,7 @@ def run(resources: Resources, api: str) -> int:
             log.round(plugin.update)
         log_line("Exiting, because another version of bcd was installed.")
         successor = _start_successor(resources, api)
-        for _ in poll(host, HANDOVER_TIMEOUT, POLL):
+        for _waited in poll(host, HANDOVER_TIMEOUT, POLL):
             if not successor or successor.poll() is not None:  # it sends SIGTERM when it is ready
                 break
             log.round(plugin.update)

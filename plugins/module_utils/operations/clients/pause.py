@@ -372,7 +372,7 @@ def _watch_servers(host: Host, entries: Sequence[Entry], essential: Sequence[Ent
     )
     first_pids: dict[Entry, set[int]] = {}
     errors: dict[Entry, str] = {}
-    for _ in poll(host, WARM_UP_SECONDS, SETTLE_SECONDS):
+    for _waited in poll(host, WARM_UP_SECONDS, SETTLE_SECONDS):
         if not waiting or find_failed(host, essential):
             break
         running = {(client.kind, client.name): client for client in find_clients(host, selection)}

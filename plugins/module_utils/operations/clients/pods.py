@@ -137,7 +137,7 @@ def pause(host: Host, labels: Sequence[str]) -> None:
     if DRA_LABEL not in labels:
         return
     left: Sequence[str] = ()
-    for _ in poll(host, EXIT_SECONDS, 2):
+    for _waited in poll(host, EXIT_SECONDS, 2):
         left = _pods_with_claims(host, others)
         if not left:
             replace_labels(host, [DRA_LABEL], DEPLOYED, PAUSED)
@@ -171,7 +171,7 @@ def restart(host: Host, pods: Sequence[Pod], processes: Sequence[Process]) -> No
 
 def await_exit(host: Host, clients: Sequence[Client]) -> None:
     """Wait until the processes of the clients have ended. Raises StepFailed."""
-    for _ in poll(host, EXIT_SECONDS, 0.5):
+    for _waited in poll(host, EXIT_SECONDS, 0.5):
         clients = [client for client in clients if any(host.link(f"/proc/{pid}/exe") for pid in client.pids)]
         if not clients:
             return

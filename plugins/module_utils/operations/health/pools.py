@@ -136,7 +136,7 @@ def resolve_cordon_race(host: Host, schedulers: SchedulerState, before: list[Poo
     """
     earlier = {pool.name: pool.cordoned for pool in before}
     full = ""
-    for _ in poll(host, RACE_SECONDS, POLL_SECONDS):
+    for _waited in poll(host, RACE_SECONDS, POLL_SECONDS):
         pools, _notes = read_pools(host, schedulers)
         full = describe_full(pools, max_cordons)
         ahead = (

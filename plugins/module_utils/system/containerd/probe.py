@@ -208,7 +208,7 @@ def probe_daemon(host: Host, address: str, recheck_after: float = 0.0) -> Daemon
     """
     unit = probe_service(host, UNIT_FILE)
     problem = ""
-    for attempt, _ in enumerate(poll(host, STARTUP_TIMEOUT, POLL_INTERVAL)):
+    for attempt, _waited in enumerate(poll(host, STARTUP_TIMEOUT, POLL_INTERVAL)):
         if attempt:
             unit = unit._replace(active=unit_state(host, UNIT_FILE))
         problem = _cri_problem(host, unit.active, address)

@@ -134,7 +134,7 @@ def _drain(
     if not remaining:
         return
     problems: Sequence[str] = ()
-    for _ in poll(host, deadline - host.clock(), 0.5, growth=2, max_pause=MAX_POLL_SECONDS):
+    for _waited in poll(host, deadline - host.clock(), 0.5, growth=2, max_pause=MAX_POLL_SECONDS):
         try:
             evict([pod for pod in remaining if not (is_spared(pod) or pod.is_terminating)])
             awaited = set(uids(remaining))

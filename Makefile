@@ -78,16 +78,16 @@ $(COLLECTION):
 	@ln -sfn ../../.. $@
 
 $(VENV)/.controller: $(REQUIREMENTS)/controller.txt | $(COLLECTION)
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $<
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; $(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $<
 	@touch $@
 
 $(VENV)/.quick: $(REQUIREMENTS)/quick.txt $(VENV)/.controller
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; \
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; \
 	$(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $(REQUIREMENTS)/controller.txt $<
 	@touch $@
 
 $(VENV)/.develop: $(REQUIREMENTS)/develop.txt $(VENV)/.quick
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; \
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; \
 	$(PYTHON) $(TOOLS)/make_venv.py $(VENV) "$$python" $(REQUIREMENTS)/controller.txt $(REQUIREMENTS)/quick.txt $<
 	@touch $@
 
@@ -100,7 +100,7 @@ $(BUILD)/host-oldest/.ready: $(REQUIREMENTS)/host.txt | $(COLLECTION)
 	@touch $@
 
 $(LATEST_CORE)/.ready: $(REQUIREMENTS)/quick.txt | $(COLLECTION)
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
 # --- demo -----------------------------------------------------------------------------------------------------------
@@ -292,7 +292,7 @@ BENCH_ROUNDS ?= 3
 PEERS := $(BUILD)/bench-peers
 
 $(PEERS)/.ready: $(REQUIREMENTS)/peers.txt
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
 .PHONY: bench
@@ -360,7 +360,7 @@ FUZZ_TARGETS ?=
 FUZZ := $(BUILD)/fuzz
 
 $(FUZZ)/.ready: $(REQUIREMENTS)/fuzz.txt | $(COLLECTION)
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py 3.14)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
 .PHONY: fuzz
@@ -376,7 +376,7 @@ build: $(VENV)/.develop  ## Build and check the Galaxy tarball and the bcd progr
 IMPORTER := $(BUILD)/importer
 
 $(IMPORTER)/.ready: $(REQUIREMENTS)/importer.txt
-	@python="$$($(PYTHON) $(TOOLS)/pythons.py best)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
+	@python="$$($(PYTHON) $(TOOLS)/pythons.py default)"; $(PYTHON) $(TOOLS)/make_venv.py $(@D) "$$python" $<
 	@touch $@
 
 # The importer exits with 0 after a warning, and Galaxy shows warnings to users. `make lint-ansible` runs its lint profile.

@@ -117,11 +117,11 @@ def authority_extensions(path_length: int | None = None) -> Extensions:
 
 
 def worker_extensions(roles: Sequence[str] = (WORKER,)) -> Extensions:
-    names = x509.SubjectAlternativeName([x509.UniformResourceIdentifier(role) for role in roles])
+    names = [x509.UniformResourceIdentifier(role) for role in roles]
     return [
         (x509.BasicConstraints(ca=False, path_length=None), True),
         (usage(digital_signature=True), True),
-        *([(names, False)] if roles else []),
+        *([(x509.SubjectAlternativeName(names), False)] if roles else []),
     ]
 
 

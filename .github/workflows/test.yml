@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: tests/requirements/*.txt
       - name: Allow user namespaces, so that no test is skipped
@@ -51,7 +51,7 @@ jobs:
           python-version: |
             3.9
             3.12
-            3.13
+            3.15
           cache: pip
           cache-dependency-path: tests/requirements/*.txt
       - run: make sanity-${{ matrix.core }}-core
@@ -66,7 +66,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
           cache: pip
           cache-dependency-path: tests/requirements/*.txt
       - name: Allow user namespaces, so that no test is skipped

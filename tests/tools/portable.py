@@ -5,7 +5,7 @@
 
 usage: python -m tests.tools.portable TARGET...
 
-They run as an ordinary user with the system's Python, without namespaces, in a copy without git whose path has a space.
+They run as an ordinary user without namespaces, in a copy without git whose path has a space.
 """
 
 from __future__ import annotations
@@ -21,12 +21,15 @@ from tests.tools.copy_tree import copy
 from tests.tools.paths import TOP
 
 NOBODY = 65534
+# Root's Python may be in its home directory, so the other user gets it here, in a private mount namespace.
+SHARED = "/mnt"
+SHARE = ("unshare", "--mount", "sh", "-ec", f'mount --bind "$0" {SHARED}; exec "$@"', sys.base_prefix)
 
 
-def environment(home):
+def environment(home, python):
     """Return the environment of a new account that can reach this machine's package index."""
     kept = {name: value for name, value in os.environ.items() if name.startswith("PIP_") or "_proxy" in name.lower()}
-    return {**kept, "HOME": str(home), "PATH": "/usr/local/bin:/usr/bin:/bin", "LANG": "C.UTF-8"}
+    return {**kept, "HOME": str(home), "PATH": f"/usr/bin:/bin:{python}/bin", "LANG": "C.UTF-8"}
 
 
 def main(targets):
@@ -36,12 +39,14 @@ def main(targets):
     with tempfile.TemporaryDirectory(prefix="bcd-") as home:
         source = Path(home, "source archive")
         copy(TOP, source)
-        command = ["make", *targets]
+        python, share, become = sys.base_prefix, (), ()
         if os.geteuid() == 0:
             subprocess.run(["chown", "-hR", f"{NOBODY}:{NOBODY}", home], check=True)
-            command = ["setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups", *command]
+            python, share = SHARED, SHARE
+            become = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
+        command = [*share, *no_namespaces.prefix(), *become, "make", *targets]
         # Ubuntu gives its users this umask.
-        return subprocess.call([*no_namespaces.prefix(), *command], cwd=source, env=environment(home), umask=0o002)
+        return subprocess.call(command, cwd=source, env=environment(home, python), umask=0o002)
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Find this machine's Python interpreters: on PATH, in pyenv's versions and below /usr.
 
-usage: pythons.py best        the newest that ansible-core and the tests can run on
+usage: pythons.py default     the one for the demo and the tests, which .python-version names
        pythons.py old-core    the one for the oldest supported ansible-core
        pythons.py host-oldest the oldest that a managed host may have
        pythons.py 3.9         that version
@@ -20,9 +20,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-KNOWN = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14")
-# A controller needs 3.10 for the oldest pinned ansible-core in tests/requirements/controller.txt.
-BEST = ("3.13", "3.14", "3.12", "3.11", "3.10")
+KNOWN = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14", "3.15")
+DEFAULT = (Path(__file__).resolve().parents[2] / ".python-version").read_text().strip()
 # ansible-core 2.16 runs on 3.10 to 3.12.
 OLDEST_CORE = ("3.12", "3.11", "3.10")
 
@@ -93,7 +92,7 @@ def main(argv: list[str]) -> int:
     if len(argv) == 2 and argv[0] == "link":
         print(" ".join(link(Path(argv[1]))))
         return 0
-    wanted = {"best": BEST, "old-core": OLDEST_CORE, "host-oldest": KNOWN}
+    wanted = {"default": (DEFAULT,), "old-core": OLDEST_CORE, "host-oldest": KNOWN}
     if len(argv) != 1 or (argv[0] not in wanted and argv[0] not in KNOWN):
         print(__doc__, file=sys.stderr)
         return 64
@@ -101,7 +100,7 @@ def main(argv: list[str]) -> int:
     path = first(versions)
     if path is None:
         names = " or ".join(versions)
-        print(f"no Python {names} on PATH, in pyenv or below /usr: install one of them", file=sys.stderr)
+        print(f"install Python {names}: there is none on PATH, in pyenv or below /usr", file=sys.stderr)
         return 1
     print(path)
     return 0

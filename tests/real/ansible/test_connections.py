@@ -20,9 +20,10 @@ from tests.real.container import wait_until
 from tests.sim import interrupt, slurm
 from tests.sim.driver_rollout import stats
 from tests.sim.few_hosts import SYSCTL, build
+from tests.tools import pythons
 from tests.tools.paths import TOP
 
-PACKAGES = ("mitogen==0.3.54", "paramiko==4.0.0", "ansible-core==2.19.14")  # 2.22 has no paramiko plugin
+PACKAGES = ("mitogen==0.3.54", "paramiko==5.1.0", "ansible-core==2.19.15")  # 2.22 has no paramiko plugin
 LEASE = "/run/bcd-hostconfig/lease.json"
 NAMES = ("one", "two", "three")
 
@@ -40,11 +41,13 @@ OLDEST_CORE = pytest.param(str(TOP / ".build/old-core/bin/python"), id="oldest",
 
 @pytest.fixture(scope="module")
 def venv():
+    python = pythons.first(pythons.OLDEST_CORE)  # 2.19 does not support the default one
+
     def make(folder):
-        install.run(sys.executable, "-m", "venv", folder)
+        install.run(python, "-m", "venv", folder)
         install.run(folder / "bin/python", "-m", "pip", "install", "--quiet", *PACKAGES)
 
-    return install.cached("paramiko", (PACKAGES, sys.version), make)
+    return install.cached("paramiko", (PACKAGES, python), make)
 
 
 def roll_out(fleet, venv, transport, hosts, *arguments, **environment):

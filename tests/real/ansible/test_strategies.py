@@ -18,7 +18,7 @@ from tests.sim import controller, fleet
 from tests.sim.host import SimulatedHost
 from tests.sim.tree import PROFILES
 
-PACKAGES = ("mitogen==0.3.54", "ansible-core==2.22.0")
+PACKAGES = ("mitogen==0.3.54", "ansible-core==2.22.1")
 HOST = "gpu-01"
 FLEET = {
     "version": 1,

@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 import sys
 import types
+import warnings
 from typing import Any
 
 sys.path.append(os.path.join(os.path.dirname(os.path.dirname(os.path.realpath(__file__))), "hook"))
@@ -59,3 +60,4 @@ sys.meta_path.insert(0, Finder())
 sim_compiled.keep_in(os.path.join(sim_spared.TOP, ".build", "compiled"))
 sim_brief.collect_seldom()
 sim_brief.unpack_once()
+warnings.filterwarnings("ignore", "DSA is deprecated")  # ansible-core 2.22 imports it from cryptography 51

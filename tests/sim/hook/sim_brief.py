@@ -27,7 +27,7 @@ def unpack_once() -> None:
     make = zipimport._get_module_code  # type: ignore[attr-defined]
     last: dict[tuple[Any, str], Any] = {}
 
-    def code(importer: Any, name: str) -> Any:
+    def code(importer: Any, name: str, **_options: Any) -> Any:
         if (importer, name) not in last:
             made = make(importer, name)
             last.clear()

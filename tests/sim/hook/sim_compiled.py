@@ -41,8 +41,8 @@ def keep_in(place: str) -> None:
     compile_archived = zipimport._compile_source  # type: ignore[attr-defined]
     compile_any: Any = compile
 
-    def archived(path: str, source: bytes) -> types.CodeType:
-        return kept(place, path, source, lambda: compile_archived(path, source))
+    def archived(path: str, source: bytes, *module: str) -> types.CodeType:
+        return kept(place, path, source, lambda: compile_archived(path, source, *module))  # 3.15 names the module
 
     def any_source(source: Any, filename: Any, mode: str, *words: Any, **named: Any) -> Any:
         def make() -> Any:

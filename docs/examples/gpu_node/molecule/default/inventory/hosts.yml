@@ -5,7 +5,7 @@
 containers:
   hosts:
     molecule-gpu-node:
-      container_image: "{{ lookup('ansible.builtin.env', 'MOLECULE_IMAGE') or 'python:3.13-slim' }}"
+      container_image: "{{ lookup('ansible.builtin.env', 'MOLECULE_IMAGE') or 'python:3.15-slim' }}"
   vars:
     ansible_connection: community.docker.docker
     ansible_python_interpreter: python3

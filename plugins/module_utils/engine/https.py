@@ -13,12 +13,14 @@ import tempfile
 import time
 from base64 import b64encode
 from contextlib import ExitStack
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import SplitResult, unquote, urljoin, urlsplit
 
 from ..errors import StepFailed, TooLarge
 from .observations import Answer
 from .proxy import is_exempt
+
+Socket = TypeVar("Socket", bound=socket.socket)
 
 USER_AGENT = "bcd"  # also the field manager under which an API server notes the changes
 LIMIT = 8 * 1024 * 1024  # bytes of a response body
@@ -195,7 +197,7 @@ def _connect(host: str, port: int, context: ssl.SSLContext, name: str, proxy: st
         return context.wrap_socket(plain, server_hostname=name)
 
 
-def _bounded(base: Any, deadline: float) -> Any:
+def _bounded(base: type[Socket], deadline: float) -> type[Socket]:
     """Return a socket class whose reads share one deadline. A plain timeout restarts with every byte received."""
 
     def recv_into(self: socket.socket, *args: Any) -> Any:

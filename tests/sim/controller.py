@@ -16,7 +16,9 @@ from typing import Any, NamedTuple
 HERE = os.path.dirname(os.path.realpath(__file__))
 CHECKOUT = os.path.dirname(os.path.dirname(HERE))
 FOREIGN = ("ANSIBLE_", "PYTHONUNBUFFERED", "PYTHONDONTWRITEBYTECODE", "PYTHONPATH")
-DEPRECATION = re.compile(r"\[DEPRECATION WARNING\].*?(?=\n\n|\n\[|\Z)", re.DOTALL)
+# ansible-core 2.16.20 warns of its own task that validates a role's arguments. Later cores word it differently.
+OF_ANSIBLE_ITSELF = r": Using a mapping for `action` is deprecated\. Use"
+DEPRECATION = re.compile(rf"\[DEPRECATION WARNING\](?!{OF_ANSIBLE_ITSELF}).*?(?=\n\n|\n\[|\Z)", re.DOTALL)
 
 
 class Played(NamedTuple):

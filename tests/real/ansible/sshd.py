@@ -27,8 +27,11 @@ LD_LIBRARY_PATH={libraries} exec {files}/usr/sbin/sshd -i -E {folder}/log -f {fo
 """
 
 
-def serve(folder, hosts):
-    """Return the connection variables that reach each host of a mapping under its key, "address:port"."""
+def serve(folder, hosts, python):
+    """Return the connection variables that reach each host of a mapping under its key, "address:port".
+
+    The hosts get `python`, the controller's, because the modules of an old ansible-core fail on a newer one.
+    """
     install.system_packages("openssh-client", "openssh-sftp-server")
     files = install.debian_files("sshd", "bookworm", "openssh-server", "libwrap0", "libnsl2")
     [libraries] = files.glob("usr/lib/*-linux-*")
@@ -36,6 +39,7 @@ def serve(folder, hosts):
     install.run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", folder / "key")
     (folder / "passwd").write_text("root:*:0:0::/root:/bin/sh\nsshd:*:65534:65534::/run/sshd:/bin/false\n")
     for address, host in hosts.items():
+        host.python = python
         (folder / address).write_text(CONFIG.format(folder=folder, shell=shlex.join(host.entry("/bin/sh", "-c"))))
     proxy = Path(folder, "proxy")
     proxy.write_text(PROXY.format(folder=folder, files=files, libraries=libraries))

@@ -55,9 +55,10 @@ def roll_out(fleet, venv, transport, hosts, *arguments, **environment):
     environment.update(
         ANSIBLE_STRATEGY=transport.strategy, ANSIBLE_STRATEGY_PLUGINS=str(plugins), ANSIBLE_DEPRECATION_WARNINGS="false"
     )
-    variables = {**sshd.serve(fleet.scratch / "sshd", hosts), "ansible_connection": transport.connection}
+    python = str(venv / "bin/python")
+    variables = {**sshd.serve(fleet.scratch / "sshd", hosts, python), "ansible_connection": transport.connection}
     words = ("-e", json.dumps(variables), *arguments)
-    return fleet.play("rollout", *words, python=str(venv / "bin/python"), as_json=True, variables=environment)
+    return fleet.play("rollout", *words, python=python, as_json=True, variables=environment)
 
 
 @pytest.mark.parametrize("transport", [PARAMIKO, MITOGEN])
@@ -108,7 +109,8 @@ def test_a_dead_host_does_not_inherit_the_connection_of_the_host_before_it(tmp_p
     """The loop probes head, dead, simulated and live in this order. Only head and simulated name their connection."""
     fleet = build(tmp_path, dict.fromkeys(("one", "head", "simulated", "live"), SYSCTL))
     slurm.install(fleet.host("live").tree, "live-01", up=False)
-    over_ssh = sshd.serve(tmp_path / "sshd", {"one-01:22": fleet.host("one"), "live-01:2222": fleet.host("live")})
+    served = {"one-01:22": fleet.host("one"), "live-01:2222": fleet.host("live")}
+    over_ssh = sshd.serve(tmp_path / "sshd", served, python)
     hosts = {
         "one-01": {**over_ssh, "bcd_converge_units": SYSCTL},
         "head-01": {"ansible_connection": "local"},

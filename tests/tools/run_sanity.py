@@ -76,7 +76,11 @@ def copy_ansible_test(library: Path) -> None:
     shutil.copytree(installed, library / "ansible_test", symlinks=True)
     (library / "ansible").symlink_to(installed.parent / "ansible")
     requirements = library / "ansible_test/_data/requirements/sanity.pylint.txt"
-    requirements.write_text(re.sub(r"(?m)^dill @ .*$", "dill==0.4.1", requirements.read_text()))
+    pins, is_replaced = re.subn(r"(?m)^dill @ .*$", "dill==0.4.1", requirements.read_text())
+    requirements.write_text(pins)
+    if is_replaced:  # on 3.15, that release cannot hand pylint's state to a worker
+        pylint = library / "ansible_test/_internal/commands/sanity/pylint.py"
+        pylint.write_text(pylint.read_text().replace("'--jobs': '0'", "'--jobs': '1'"))
 
 
 def advance_version(collection: Path) -> None:

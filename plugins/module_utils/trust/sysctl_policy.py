@@ -31,7 +31,7 @@ REFUSED = (
 # Most parameters are C ints, so a larger number could wrap around to a low one.
 INT_MAX = 2**31 - 1
 
-# Hardening parameters, with the range of values that is safe whatever the current value is.
+# Hardening parameters, with the range of values that is safe whatever the current value is. None ends in `*`.
 HARDENING = (
     ("kernel/kptr_restrict", 1, INT_MAX),
     ("kernel/dmesg_restrict", 1, 1),
@@ -60,10 +60,8 @@ DECIMAL = re.compile(r"0|[1-9][0-9]{0,9}")
 def why_refused(parts: tuple[str, ...]) -> str | None:
     """Return why the parameter with these path components is never set, or None if it may be set."""
     for reading in _readings(parts):
-        if any(_matches(pattern, reading, whole=True) for pattern, _minimum, _maximum in HARDENING):
-            continue
         for pattern, reason in REFUSED:
-            if _matches(pattern, reading, whole=False):
+            if _matches(pattern, reading, whole=False) and _safe_values(reading) is None:
                 return reason
     return None
 
@@ -71,9 +69,8 @@ def why_refused(parts: tuple[str, ...]) -> str | None:
 def weakens_hardening(parts: tuple[str, ...], value: str) -> bool:
     """Return whether the value would weaken the host's hardening. Anything but a plain decimal integer would."""
     for reading in _readings(parts):
-        for pattern, minimum, maximum in HARDENING:
-            if _matches(pattern, reading, whole=True):
-                return not (DECIMAL.fullmatch(value) and minimum <= int(value) <= maximum)
+        if (safe := _safe_values(reading)) is not None:
+            return not (DECIMAL.fullmatch(value) and int(value) in safe)
     return False
 
 
@@ -96,10 +93,19 @@ def allowed_keys_errors(allowed_keys: Any) -> list[str]:
     return errors
 
 
+def _safe_values(parts: tuple[str, ...]) -> range | None:
+    """Return the safe values of a hardening parameter, or None for any other."""
+    for pattern, minimum, maximum in HARDENING:
+        if pattern.endswith(parts[-1]) and _matches(pattern, parts, whole=True):
+            return range(minimum, maximum + 1)
+    return None
+
+
 def _readings(parts: tuple[str, ...]) -> tuple[tuple[str, ...], ...]:
     """Return the normalized path, and the same path split at every dot, as another tool might read the name."""
     plain = tuple(part.lower().replace("-", "_") for part in parts)
-    return plain, tuple(word for part in plain for word in part.split("."))
+    split = tuple(word for part in plain for word in part.split("."))
+    return (plain,) if split == plain else (plain, split)
 
 
 def _matches(pattern: str, parts: tuple[str, ...], whole: bool) -> bool:

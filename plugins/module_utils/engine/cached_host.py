@@ -198,3 +198,9 @@ class StateFileHost(Host):
             self._real.write(path, text, mode)
         finally:
             self._cached.forget(path)
+
+    def remove(self, path: str) -> None:
+        try:
+            self._real.remove(path)
+        finally:
+            self._cached.forget(path)

@@ -148,6 +148,10 @@ class StateFiles:
         """Return the same state files, for work whose follow-ups and tries must not reach the host."""
         return StateFiles(PredictedHost(self._host))
 
+    def remove(self, file: StateFile[Any]) -> None:
+        """Remove another state file, and keep the pass's cached answers, such as a resolver's. Raises StepFailed."""
+        file.save(self._host, None)
+
     # Follow-ups and tries
 
     def history(self, unit: str) -> History:

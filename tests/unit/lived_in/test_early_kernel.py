@@ -79,6 +79,25 @@ def test_the_servers_run_until_the_kernel_is_installed(host, admin, site, is_pre
     assert f"{IMAGE} (new) to 6.8.0-90.91" in admin.module("host_status")["patch"]["last_update"]["packages"]
 
 
+@pytest.mark.slow
+@docker
+def test_the_outage_resolves_the_update_once_before_it_and_once_after(host, site):
+    publish_updates(host, driver=False)
+    apt_get = host.programs["apt-get"]
+    calls = []
+
+    def log_during_outage(_host, argv):
+        if "dist-upgrade" in argv and host.exists(PAUSED):
+            calls.append("resolve" if "-s" in argv else "update")
+        return apt_get(host, argv)
+
+    host.programs["apt-get"] = log_during_outage
+
+    assert EARLY in site.run("patch", dry_run=True).printed
+    assert_done(site.run("patch"))
+    assert calls == ["resolve", "update", "resolve"]
+
+
 @docker
 def test_a_failed_build_costs_no_outage_and_its_advice_works(host, site):
     publish_updates(host, driver=False)

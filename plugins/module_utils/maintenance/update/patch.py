@@ -139,7 +139,7 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
         _require_space(host, before.packages, forecast, is_downloaded=True)
         old = forecast.old_kernels
         if early := EARLY_KERNEL.read(host):  # from here on, that kernel is part of the update
-            EARLY_KERNEL.save(host, None)
+            records.remove(EARLY_KERNEL)
         remove_old_kernels(host, manager, old.packages)
         host = RefreshedHost(host, *old.options)
         warnings = _install(host, records, scope, forecast)

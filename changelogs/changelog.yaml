@@ -2114,12 +2114,14 @@ releases:
       breaking_changes:
         - '**01. If you copied the README''s** ``job.yml``, copy it again. Its ``assignments:
           []`` now fails with "An empty list of assignments releases nothing", and
-          the hold stays. If it has failed, release that hold once, with ``cdi_holds:
+          the hold stays. If it has failed, release that hold once, with ``bettercompute.bcd.cdi_holds:
           {assignments: [{allocation_id: job_42}], state: absent}``. In a task of
           your own, name the hold in the same way, or add ``exclusive: true`` to release
           every hold as before.'
         - '**02. If you copied the README''s** ``site.yml``, copy it again. The old
-          play fails a host that needs a second reboot.'
+          play fails a host that needs a second reboot. A site that follows the README
+          has no other step to take in advance. Each of the others applies only in
+          the case that it names, and the rarest come last.'
         - '**03. If you omitted** ``cdiOnly`` **to keep users from each other''s GPUs**,
           set ``cdiOnly: true`` on ``container-toolkit``. Without it, a new host lets
           any container take any GPU through ``NVIDIA_VISIBLE_DEVICES``. A host that
@@ -2129,8 +2131,9 @@ releases:
         - '**04. If you remove a unit by deleting it** from ``bcd_converge_units``
           or ``units``, it now stays on the host, and ``{}`` removes nothing. Write
           ``absent`` in place of its settings, or ``unmanaged`` for the six units
-          of step 39. ``bcd_converge_keep_units: false``, or ``keep_units: false``
-          for ``host_section``, removes units as before.'
+          of step 37. ``bcd_converge_keep_units: false``, or ``keep_units: false``
+          for ``host_section``, removes units as before, also those of a task that
+          lacks ``exclusive: false``.'
         - '**05. If the role,** ``converge`` **or** ``host_section`` **fails for a
           unit that waits** as ``Busy`` or ``NotReady``, or for a reboot that cannot
           help, apply the fix that it prints. Such a run used to pass with a warning.
@@ -2175,9 +2178,10 @@ releases:
           a pod, Docker''s data or an enabled service uses it. They used to start
           on the empty mount point.'
         - '**15. If a driver change must wait on a host where only a display or a
-          monitor uses the driver**, set ``bcd_converge_max_disruption: service``.
-          ``bcd_converge_spare_driver: true`` no longer spares it, so the host gets
-          the new packages and needs a reboot.'
+          monitor uses the driver**, add ``-e bcd_converge_max_disruption=service``
+          to ``converge``. In the inventory, that would hold ``rollout`` back too.
+          ``bcd_converge_spare_driver: true`` no longer spares such a host, so it
+          gets the new packages and needs a reboot.'
         - '**16. If a host has the helper, the agent, the device plugin or the** ``bcd``
           **command**, run ``enroll`` as root, or the role ``bcd_program`` if the
           host is not enrolled. Until then, a run without ``become`` fails with "bcd
@@ -2202,7 +2206,9 @@ releases:
         - '**21. If you delete a setting from** ``units``, or from a ``bcd_converge_units``
           that a play, ``vars_files`` or a role sets, it now stays on the host. Move
           the variable to the inventory, or set ``bcd_converge_keep_units: false``,
-          or ``keep_units: false`` for ``host_section``.'
+          or ``keep_units: false`` for ``host_section``, as in step 04. Settings that
+          a play passed under an earlier release count as the inventory''s until that
+          play runs again.'
         - '**22. If a unit''s module fails for a wait**, such as a mistyped sysctl,
           a MIG layout on a busy GPU or a join without a token, apply the fix that
           it prints. To let it pass as before, register its result as ``unit`` and
@@ -2231,11 +2237,49 @@ releases:
           or for a sick GPU although ``health`` has never run there, apply the fix
           that it prints. To only report failures, set ``bcd_doctor_fail_on``, or
           ``fail_on`` of ``host_doctor``, to ``never``.'
-        - '**29. If** ``reboot`` **stops with "reboot installs no updates"**, run
+        - '**29. If maintenance skips a host with "A reboot would end these virtual
+          machines"**, name those that may restart with the host, or their containers,
+          in ``bcd_maintenance_servers``. ``rollout``, ``reboot`` and ``reset`` used
+          to end them, and ``patch`` a guest in a container. ``bcd_reboot_with_holds``
+          does not override this.'
+        - '**30. If you release a hold by dropping it from a list**, set ``exclusive:
+          true`` on ``cdi_holds``, or ``bcd_devices_exclusive: true`` for the role
+          and ``converge``. A task''s list or a play''s variable now releases nothing.
+          The host''s ``bcd_devices_assignments`` releases only its own holds: not
+          a task''s, nor one that an earlier release bound and the variable has not
+          listed since.'
+        - '**31. If a run fails for a hold that cannot be bound, or waits** as ``Busy``
+          or ``NotReady``, apply the fix that it prints. To let it pass as before,
+          set ``fail_on: never`` on ``cdi_holds``, or ``bcd_devices_fail_on: failed``
+          for the role and ``converge``. NodeSpecs are not affected.'
+        - '**32. If a release fails with "It cannot be released while"** a container
+          runs, stop that container first. NodeSpecs are not affected.'
+        - '**33. If you have edited the assignment of a bound hold**, the next run
+          replaces the hold, or fails while its container runs. The edit used to be
+          ignored with a warning, as it still is in a NodeSpec. To keep the hold as
+          it is, undo the edit.'
+        - '**34. If you read other tasks'' devices from** ``cdi_devices`` of ``cdi_holds``,
+          read ``cdi_devices`` of each entry of ``holds``. The result now has only
+          the devices of the task''s own assignments.'
+        - '**35. If a workload manager gets "Permission denied" for a hold''s env
+          file**, set ``bcd_config_env_file_group`` to its group, and run ``enroll``.
+          Only root and the group ``docker`` can read the file of a hold with an ``env``,
+          also under a NodeSpec.'
+        - '**36. If a plain hold fails with "this host has no CDI spec from NVIDIA"**,
+          converge ``container-toolkit`` with ``cdi: true``. NodeSpecs are not affected.'
+        - '**37. If** ``state: absent`` **fails with "Cannot be absent"**, write ``state:
+          unmanaged``. ``hugepages``, ``nvidia_driver``, ``fabric_manager``, ``gpu_settings``,
+          ``mig_layout`` and ``container_toolkit`` leave their work in place.'
+        - '**38. If a task has** ``state: absent`` **and settings**, it now removes
+          only those. To remove the whole unit, give no settings.'
+        - '**39. If a task and the inventory both report a change on every run**,
+          they give one sysctl, kernel module option or kernel argument different
+          values, and the later one wins. Keep the setting in one of them.'
+        - '**40. If** ``reboot`` **stops with "reboot installs no updates"**, run
           the ``patch`` command that it prints. ``bcd_reboot_update_system`` or ``bcd_reboot_update_driver``
           is true beside a request, or is an extra variable. ``patch`` also finishes
           an update, or a drain for one, that ``reboot`` began under an earlier release.'
-        - '**30. If a timer or an AWX schedule patches with** ``reboot``, move it
+        - '**41. If a timer or an AWX schedule patches with** ``reboot``, move it
           to ``patch``, even in the middle of a round. Delete ``bcd_reboot_request``,
           and set ``bcd_maintenance_unattended: true``. Rename ``bcd_reboot_update_*``
           to ``bcd_patch_update_*``, and set one that you do not want to false. Then
@@ -2243,44 +2287,6 @@ releases:
           /etc/systemd/system/bcd-patch.service`` and ``systemctl daemon-reload``.
           On AWX, give the template ``bcd patch`` the schedule, notifications, timeout
           and instance groups of ``bcd reboot``, and delete the old schedule.'
-        - '**31. If maintenance skips a host with "A reboot would end these virtual
-          machines"**, name those that may restart with the host, or their containers,
-          in ``bcd_maintenance_servers``. ``rollout``, ``reboot`` and ``reset`` used
-          to end them, and ``patch`` a guest in a container. ``bcd_reboot_with_holds``
-          does not override this.'
-        - '**32. If you release a hold by dropping it from a list**, set ``exclusive:
-          true`` on ``cdi_holds``, or ``bcd_devices_exclusive: true`` for the role
-          and ``converge``. A task''s list or a play''s variable now releases nothing.
-          The host''s ``bcd_devices_assignments`` releases only its own holds: not
-          a task''s, nor one that an earlier release bound and the variable has not
-          listed since.'
-        - '**33. If a run fails for a hold that cannot be bound, or waits** as ``Busy``
-          or ``NotReady``, apply the fix that it prints. To let it pass as before,
-          set ``fail_on: never`` on ``cdi_holds``, or ``bcd_devices_fail_on: failed``
-          for the role and ``converge``. NodeSpecs are not affected.'
-        - '**34. If a release fails with "It cannot be released while"** a container
-          runs, stop that container first. NodeSpecs are not affected.'
-        - '**35. If you have edited the assignment of a bound hold**, the next run
-          replaces the hold, or fails while its container runs. The edit used to be
-          ignored with a warning, as it still is in a NodeSpec. To keep the hold as
-          it is, undo the edit.'
-        - '**36. If you read other tasks'' devices from** ``cdi_devices`` of ``cdi_holds``,
-          read ``cdi_devices`` of each entry of ``holds``. The result now has only
-          the devices of the task''s own assignments.'
-        - '**37. If a workload manager gets "Permission denied" for a hold''s env
-          file**, set ``bcd_config_env_file_group`` to its group, and run ``enroll``.
-          Only root and the group ``docker`` can read the file of a hold with an ``env``,
-          also under a NodeSpec.'
-        - '**38. If a plain hold fails with "this host has no CDI spec from NVIDIA"**,
-          converge ``container-toolkit`` with ``cdi: true``. NodeSpecs are not affected.'
-        - '**39. If** ``state: absent`` **fails with "Cannot be absent"**, write ``state:
-          unmanaged``. ``hugepages``, ``nvidia_driver``, ``fabric_manager``, ``gpu_settings``,
-          ``mig_layout`` and ``container_toolkit`` leave their work in place.'
-        - '**40. If a task has** ``state: absent`` **and settings**, it now removes
-          only those. To remove the whole unit, give no settings.'
-        - '**41. If a task and the inventory both report a change on every run**,
-          they give one sysctl, kernel module option or kernel argument different
-          values, and the later one wins. Keep the setting in one of them.'
         - '**42. If you have** ``holdKernel: true`` **and the module is not prebuilt**,
           as with DKMS, the host now gets no new kernel. To keep its kernel updates,
           remove ``holdKernel``.'
@@ -2441,7 +2447,8 @@ releases:
           one without ``complete`` or from ``bcd converge --spec``.'
         - '**93. If a host gets NodeSpecs and also units from tasks**, add those units
           to the spec. It now removes at once a task''s unit that it lacks, even if
-          that disturbs workloads.'
+          that disturbs workloads. A task with ``exclusive: false`` outlasts an unsigned
+          spec.'
         - '**94. If** ``bcd converge`` **without a spec exits with 2 for a driver
           that is in use**, run ``rollout`` to change that driver.'
         - '**95. If a pool''s** ``profile`` **is** ``null`` **or empty**, delete the
@@ -2610,7 +2617,8 @@ releases:
           true`` from the README''s inventory.'
         - 'Units and holds - an inventory, roles and tasks can share a host. Their
           settings merge, and a unit stays until you set it to ``absent`` or ``unmanaged``.
-          ``exclusive: false`` is no longer needed.'
+          A task needs ``exclusive: false`` only beside ``bcd_converge_keep_units:
+          false`` or a NodeSpec.'
         - patch playbook - it installs a new kernel, and builds its DKMS modules,
           before the drain. If that fails, the host fails in service and keeps its
           old kernel, where it used to stay down with a broken next boot. The kernel
@@ -2656,10 +2664,9 @@ releases:
         takes nothing from running work, and passes only if its settings are in effect
         or just a reboot is missing. ``patch`` installs a new kernel while the host
         is still in service. **If you omitted** ``cdiOnly`` **to keep users from each
-        other''s GPUs, set it to true before you upgrade.** Steps 1 to 15 of the porting
-        guide are for a site that follows the README of 1.7.0, and the rest go from
-        the most common case to the rarest. After the upgrade, run ``enroll`` on enrolled
-        hosts, and then ``doctor``.'
+        other''s GPUs, set it to true before you upgrade.** A site that follows the
+        README of 1.7.0 must take steps 01 and 02 of the porting guide. After the
+        upgrade, run ``enroll`` on enrolled hosts, and then ``doctor``.'
       removed_features:
         - Filter plugins - the collection has no public filter any more, and the manual
           taught none. Calling one fails with a message that names its successor,

@@ -14,6 +14,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import zoneinfo
 from pathlib import Path
 
 from tests.sim import no_namespaces
@@ -29,7 +30,9 @@ SHARE = ("unshare", "--mount", "sh", "-ec", f'mount --bind "$0" {SHARED}; exec "
 def environment(home, python):
     """Return the environment of a new account that can reach this machine's package index."""
     kept = {name: value for name, value in os.environ.items() if name.startswith("PIP_") or "_proxy" in name.lower()}
-    return {**kept, "HOME": str(home), "PATH": f"/usr/bin:/bin:{python}/bin", "LANG": "C.UTF-8"}
+    # A Python with time zones of its own, such as conda's, would look for them in root's home directory.
+    zones = os.pathsep.join(path.replace(sys.base_prefix, python, 1) for path in zoneinfo.TZPATH)
+    return {**kept, "HOME": str(home), "PATH": f"/usr/bin:/bin:{python}/bin", "LANG": "C.UTF-8", "PYTHONTZPATH": zones}
 
 
 def main(targets):

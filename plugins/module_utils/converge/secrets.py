@@ -27,7 +27,9 @@ def section_context(options: SectionOptions) -> RunContext:
         )
     stripped = {str(name): Secret(value.strip()) for name, value in secrets.items()}
     context = RunContext(stripped, options.node_id or "", options.site or "")
-    return context._replace(force_leave=options.force_leave, is_spec=options.is_spec)
+    return context._replace(
+        force_leave=options.force_leave, is_spec=options.is_spec, is_maintenance=options.ignore_rollout
+    )
 
 
 def _describe_type(value: Any) -> str:

@@ -68,6 +68,7 @@ class RunContext(NamedTuple):
     option: str = ""
     force_leave: bool = False
     is_spec: bool = False  # the settings come from a NodeSpec
+    is_maintenance: bool = False  # a playbook judges the waits itself, so none of a NodeSpec's becomes a failure
     units: frozenset[str] = frozenset()
     unselected: frozenset[str] = frozenset()  # the section's units that the option `only` leaves out
     writes_cdi_spec: bool = False  # one of `units` regenerates NVIDIA's CDI spec

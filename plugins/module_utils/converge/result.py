@@ -11,6 +11,7 @@ from typing import Any, cast
 from ..engine.codes import FailureReason, Removal
 from ..engine.outcome import Failure, Outcome, Pending, StepResult
 from ..engine.results import StepEntry, UnitResult, WaitEntry
+from ..engine.settling import with_waits_as_failure
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import MIG_LAYOUT
 from ..errors import BcdError, NotReady, Refused, RefusedByConfig, StepFailed, join_texts, sentence
@@ -22,6 +23,7 @@ SURVIVED_REBOOT = "The last reboot did not help, so find the cause before the ne
 
 def render(outcome: Outcome) -> UnitResult:
     """Return the result keys. `reason`, `retryable` and `msg` are there only after a failure."""
+    outcome = with_waits_as_failure(outcome)
     result: UnitResult = {
         "unit": outcome.unit,
         "changed": outcome.changed,
@@ -74,6 +76,7 @@ def _step_entry(step: StepResult) -> StepEntry:
 
 def render_unit(outcome: Outcome) -> UnitResult:
     """Return the result of one of a section's units, which also reports its removal."""
+    outcome = with_waits_as_failure(outcome)
     return {**render(outcome), "absent": outcome.absent, "removal": outcome.removal}
 
 

@@ -51,6 +51,7 @@ class Pending(NamedTuple):
     running_work: tuple[str, ...] = ()  # the names of those that are jobs, guests or the workloads of holds
     way_back: str = ""  # the settings of the driver that stays loaded, in place of the requested one
     details: tuple[str, ...] = ()  # the parts of `message` after its cause, which a person gets on lines of their own
+    in_spec: UnitState = "progressing"  # what the wait amounts to under a NodeSpec; see settling.py
 
     @property
     def reboot_can_help(self) -> bool:
@@ -117,6 +118,7 @@ class Outcome(NamedTuple):
     step_notes: tuple[str, ...] = ()  # the notes that come from applied steps, which a later pass cannot repeat
     is_new: bool = False  # the goal differs from the last applied settings
     postponed: Step | None = None  # see `RunContext.postpones_shared`
+    settles: bool = False  # waits that no retry can end become its failure; see settling.py
 
     @property
     def advice(self) -> list[str]:

@@ -25,7 +25,7 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from ..errors import BcdError, NotKnownYet, NotReady, StepFailed
-from .codes import ConditionReason, ConditionType, WaitReason
+from .codes import ConditionReason, ConditionType, UnitState, WaitReason
 from .observations import Answer, Ask
 from .outcome import Advice, Condition, Pending
 from .secret import RunContext
@@ -180,9 +180,11 @@ class PlanBuilder:
         *,
         by_hold: bool = False,
         drainable: bool = False,
+        in_spec: UnitState = "progressing",
     ) -> None:
         """Report something that the unit waits for, with the cause and the fix on separate lines. See `Pending`."""
-        self._pending.append(Pending(reason, message, self._group, ineffective, by_hold=by_hold, drainable=drainable))
+        wait = Pending(reason, message, self._group, ineffective, by_hold=by_hold, drainable=drainable)
+        self._pending.append(wait._replace(in_spec=in_spec))
 
     def wait_for_gpus(
         self,
@@ -197,13 +199,21 @@ class PlanBuilder:
         wait = Pending("Busy", message, self._group, by_hold=by_hold, drainable=drainable)
         self._pending.append(wait._replace(gpus=tuple(gpus), containers=tuple(containers)))
 
-    def wait_for_site(self, message: str, reason: WaitReason = "NotReady") -> None:
-        """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host."""
-        self._pending.append(Pending(reason, message, self._group, by_site=True))
+    def wait_for_site(self, message: str, reason: WaitReason = "NotReady", *, in_spec: UnitState = "failed") -> None:
+        """Wait until the site changes its own setup, which is in the way of a setting. A rollout skips such a host.
+
+        A NodeSpec does not wait for that: see settling.py for `in_spec`.
+        """
+        self._pending.append(Pending(reason, message, self._group, by_site=True, in_spec=in_spec))
 
     def wait_for_upgrade(self, message: str) -> None:
-        """Like `wait_for_site`, for a Kubernetes upgrade in progress. The wait fails no task."""
-        self._pending.append(Pending("NotReady", message, self._group, by_site=True, by_release=True))
+        """Like `wait_for_site`, for a Kubernetes upgrade in progress. The wait fails no task.
+
+        The specification only installs missing packages, so a NodeSpec converges.
+        """
+        self._pending.append(
+            Pending("NotReady", message, self._group, by_site=True, by_release=True, in_spec="converged")
+        )
 
     def wait_for_slurm_conf(self, message: str) -> None:
         """Wait until the site sets the node's Gres. A rollout leaves such a host drained, without a failure."""

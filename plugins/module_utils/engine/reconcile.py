@@ -69,6 +69,7 @@ from .plan import History, Hook, Plan, Question, Unit
 from .polling import poll
 from .predicted_host import PredictedHost, deferred
 from .secret import RunContext
+from .settling import with_waits_as_warnings
 from .state_files import StateFiles
 from .step import Step, StepKey, unknown_step
 
@@ -226,6 +227,8 @@ class _Pass:
         hooks = self.goal.unit.hooks
         with self._reporting_errors_to_hooks():
             plan = self._draft_plan(observed, history)
+            if self.goal.given.is_spec:
+                plan = with_waits_as_warnings(plan)
             for hook in hooks:
                 plan = hook.revise_plan(plan)
             for hook in hooks:
@@ -585,6 +588,7 @@ class _Pass:
             is_new=self.is_new,
             step_notes=(*self.step_notes, *self.warnings),
             postponed=self.postponed,
+            settles=self.goal.given.is_spec and not self.goal.given.is_maintenance,
         )
         if self.host.is_image:
             outcome = outcome._replace(extra_results={**outcome.extra_results, "deferred": list(self.plan.deferred)})

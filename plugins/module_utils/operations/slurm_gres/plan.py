@@ -50,7 +50,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         if settings.path:
             builder.add_result("gres", "")
         if observed.on_bus and not settings.leaving:
-            builder.wait_for_site(NO_SLURMD)
+            builder.wait_for_site(NO_SLURMD, in_spec="progressing")
         return builder.plan()
     with builder.group(GROUP):
         if not settings.path:

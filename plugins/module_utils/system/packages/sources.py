@@ -256,7 +256,7 @@ def _plan_without_source(
     fix = "Turn it on for this run."
     if not observed.is_own_file_off:
         fix += " Or delete that definition, and bcd adds its own, which your upgrades then use too."
-    builder.wait_for_site(f"{cause}, and no other source offers the packages.\n{fix}")
+    builder.wait_for_site(f"{cause}, and no other source offers the packages.\n{fix}", in_spec="progressing")
     return InstallOutcome(stuck=True)
 
 

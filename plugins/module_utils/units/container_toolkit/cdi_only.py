@@ -142,6 +142,7 @@ def _wait_for_users(builder: PlanBuilder, users: tuple[str, ...], cause: str) ->
         f"{UNIT}: If only CDI were allowed, these would get no GPU at their next start: {describe_users(users)}.\n"
         f"Set cdiOnly: false to keep them working.\nOr remove them and use {USE_CDI}.\n{cause}".rstrip(),
         "Busy",
+        in_spec="progressing",
     )
 
 

@@ -103,13 +103,16 @@ def _plan_restart(builder: PlanBuilder, name: str, missing: MissingRuntime, hist
         builder.add(step._replace(timeout=RESTART_TIMEOUT))
         return
     fix = f"Check that nvidia-container-runtime is in the PATH of {service}, and restart it"
+    may_retry = False
     if not missing.restart_can_help:
         fix = f"Add it to your template {missing.template}"
     elif error := history.tried.get(attempt):
         fix = f"{error.rstrip('.')}. Run again to retry"
+        may_retry = True
     builder.wait_for_site(
         f"{UNIT}: {name} has no nvidia runtime for its pods.\n{fix}.\n"
-        "If the pods need none, list the other runtimes in runtimes, or set that to []."
+        "If the pods need none, list the other runtimes in runtimes, or set that to [].",
+        in_spec="progressing" if may_retry else "failed",
     )
 
 

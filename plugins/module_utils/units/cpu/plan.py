@@ -166,7 +166,7 @@ def _report_unapplied_governor(builder: PlanBuilder, governor: str, observed: St
     problem = f"{UNIT}: The governor {governor} is not set, because no CPU has a frequency driver."
     if observed.is_bare_metal:
         fix = "Let the operating system control the frequency in the firmware, or remove governor."
-        builder.wait_for_site(f"{problem} {fix}")
+        builder.wait_for_site(f"{problem} {fix}", in_spec="converged")
     else:
         builder.advise(f"{problem} In a virtual machine, set it on the hypervisor.")
 
@@ -174,13 +174,14 @@ def _report_unapplied_governor(builder: PlanBuilder, governor: str, observed: St
 def _report_governor_services(builder: PlanBuilder, governor: str, observed: State) -> None:
     """Report the site's services that set governors too."""
     if observed.policies and observed.boot_override:
-        builder.wait_for_site(f"{UNIT}: {observed.boot_override}")
+        builder.wait_for_site(f"{UNIT}: {observed.boot_override}", in_spec="converged")
     for service in observed.governor_services:
         if service == POWER_PROFILES and observed.has_energy_preference and governor != "powersave":
             # D-Bus would start it if it were only disabled.
             builder.wait_for_site(
                 f"{UNIT}: {service} resets the governor at every boot, usually to powersave. To keep {governor}, run "
-                f"systemctl mask --now {service}."
+                f"systemctl mask --now {service}.",
+                in_spec="converged",
             )
             continue
         builder.advise(

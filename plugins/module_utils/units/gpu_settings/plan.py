@@ -91,7 +91,8 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
         indexes = ", ".join(str(gpu.index) for gpu in without_persistence)
         builder.wait_for_site(
             f"{UNIT}: Persistence mode is off on GPU(s) {indexes}, so the power limit is reset when the last client "
-            f"exits.\nSet {persistence.SETTING}: true in {NVIDIA_DRIVER}, or remove the limit."
+            f"exits.\nSet {persistence.SETTING}: true in {NVIDIA_DRIVER}, or remove the limit.",
+            in_spec="converged",
         )
     _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
     _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})
@@ -127,7 +128,7 @@ def _report_site_limits(builder: PlanBuilder, commands: tuple[SiteCommand, ...],
         if not watts:
             builder.warn(f"{UNIT}: {path} sets a power limit {advice}")
         elif watts not in wanted:
-            builder.wait_for_site(f"{UNIT}: {path} sets a power limit of {watts} W {advice}")
+            builder.wait_for_site(f"{UNIT}: {path} sets a power limit of {watts} W {advice}", in_spec="converged")
 
 
 def absent(observed: State, _history: History) -> Plan:

@@ -88,7 +88,8 @@ def _plan_time_slicing(replicas: int, observed: State, history: History) -> Plan
     if observed.has_unshared_plugin:
         builder.wait_for_site(
             f"{UNIT}: NVIDIA's device plugin does not read replicas, and still gives each GPU to one pod.\nSet "
-            "sharing.timeSlicing in its configuration, or remove the unit."
+            "sharing.timeSlicing in its configuration, or remove the unit.",
+            in_spec="converged",
         )
     return builder.plan()
 
@@ -236,9 +237,11 @@ def _plan_service(builder: PlanBuilder, replicas: int, observed: State, history:
 
 
 def _desired_service(builder: PlanBuilder, replicas: int, observed: State, history: History) -> DesiredService | None:
-    """Return the desired service, or None if there is no GPU to serve."""
+    """Return the desired service, or None if there is no GPU to serve or no systemd."""
     if not observed.systemd.running:
-        raise NotReady(f"{UNIT}: MPS requires systemd to run its daemon, but systemd is not running on this host.")
+        message = f"{UNIT}: MPS requires systemd to run its daemon, but systemd is not running on this host."
+        builder.wait("NotReady", message, in_spec="failed")
+        return None
     shares, dead = compute_shares(builder, observed, history, replicas)
     if observed.programs.control is None:
         raise NotReady(

@@ -217,5 +217,6 @@ def _check_mount_point(builder: PlanBuilder, observed: Mount) -> bool:
             "NotReady",
             f"hugepages: {mount_point(observed.size)} is mounted, but not with {observed.size.words} pages "
             f"({observed.line}). Unmount it.",
+            in_spec="failed",
         )
     return not observed.line

@@ -69,7 +69,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if settings.transparent and settings.transparent != observed.transparent:
         builder.add(_set_transparent(settings.transparent, observed.transparent))
     for override in filter(None, (observed.tuned_override, observed.sysctl_override)):
-        builder.wait_for_site(f"{UNIT}: {override}")
+        builder.wait_for_site(f"{UNIT}: {override}", in_spec="converged")
     _report_sysctl_unit(builder, wanted, observed, history)
     if SIZE_2M in wanted:
         _wait_for_2m_pages(builder, wanted[SIZE_2M], observed, history)
@@ -235,6 +235,7 @@ def _wait_for_2m_pages(builder: PlanBuilder, wanted: Mapping[Node, int], observe
                 "NotReady",
                 f"{UNIT}: This kernel has no pool of 2 MiB pages ({page_pools.pool_directory(SIZE_2M, None)} is "
                 "missing). Boot a kernel that supports them, or set pages2m to 0.",
+                in_spec="failed",
             )
         return
     gaps = page_pools.shortfalls(SIZE_2M, wanted, pool, history)

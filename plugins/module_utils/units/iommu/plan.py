@@ -88,6 +88,7 @@ def absent(observed: State, history: History) -> Plan:
             f"{UNIT}: Not removing {INTEL_ON}, because these virtual machines need the IOMMU for their PCI devices: "
             f"{', '.join(observed.guests)}. Keep the unit, or remove those devices from them.",
             "Busy",
+            in_spec="progressing",
         )
         return builder.plan()
     if set(words(observed.command_line)) & {*PASSTHROUGH, *flatten_groups(VENDOR_ARGUMENTS.values())}:

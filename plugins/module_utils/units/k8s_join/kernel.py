@@ -208,7 +208,7 @@ def _value_text(value: object) -> str:
 def plan(builder: PlanBuilder, observed: Kernel, history: History) -> None:
     """Plan both files, the modules and the live values, and report any configuration that can undo them at boot."""
     if observed.cut_off_guests:
-        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}")
+        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}", in_spec="progressing")
         return
     ensure_file(builder, MODULES_FILE, MODULES_TEXT, observed.modules_file)
     for name in MODULES:
@@ -233,7 +233,7 @@ def _report_boot_conflicts(builder: PlanBuilder, observed: Kernel) -> None:
             builder.note(line.describe_block())
     for message in conflicts:
         if observed.is_member:
-            builder.wait_for_site(message)
+            builder.wait_for_site(message, in_spec="converged")
         else:
             builder.advise(message)
 

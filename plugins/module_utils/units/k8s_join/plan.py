@@ -166,9 +166,9 @@ def _plan_before_join(builder: PlanBuilder, parts: Mapping[str, Callable[[PlanBu
         builder.add(*(step if step.kind == "later" else step._replace(group="") for step in part_plan.steps))
         for wait in part_plan.pending:
             if wait.by_site:
-                builder.wait_for_site(wait.message, wait.reason)
+                builder.wait_for_site(wait.message, wait.reason, in_spec=wait.in_spec)
             else:
-                builder.wait(wait.reason, wait.message)
+                builder.wait(wait.reason, wait.message, in_spec=wait.in_spec)
         for condition in part_plan.conditions:
             builder.condition(condition.type, condition.reason, condition.message)
         builder.note(*part_plan.notes)

@@ -105,7 +105,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
     _refuse_built_in(settings, observed)
     if observed.cut_off_guests:
-        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}")
+        builder.wait_for_site(f"{UNIT}: {observed.cut_off_guests}", in_spec="progressing")
         settings = settings._replace(load=tuple(name for name in settings.load if name != bridge_filter.MODULE))
     stale = {name: _stale_hidden_options(name, settings, observed, history) for name in settings.options}
     for name, differing in stale.items():
@@ -505,8 +505,9 @@ def _report_other_files(builder: PlanBuilder, settings: Settings, observed: Stat
         if line.command == "options":
             _report_other_options(builder, line, settings, observed)
         elif line.module in settings.load:
-            if line.disables and not observed.modules[line.module].builtin:
-                builder.wait_for_site(line.describe_block())
+            module = observed.modules[line.module]
+            if line.disables and not module.builtin:
+                builder.wait_for_site(line.describe_block(), in_spec="converged" if module.loaded else "failed")
             else:
                 builder.note(line.describe_block())
 

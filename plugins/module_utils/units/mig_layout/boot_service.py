@@ -55,7 +55,8 @@ def plan_service(builder: PlanBuilder, observed: State, targets: tuple[Target, .
         if any(target.on for target in targets):
             builder.wait_for_site(
                 f"{UNIT}: systemd is not running, so {SERVICE} cannot restore the MIG instances at the next boot.\n"
-                "Run the host with systemd, or converge it after each boot with fail_on: failed."
+                "Run the host with systemd, or converge it after each boot with fail_on: failed.",
+                in_spec="converged",
             )
         return
     by_gpu = {target.gpu.uuid: _target_commands(observed.program, target) for target in targets}

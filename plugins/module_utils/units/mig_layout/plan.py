@@ -143,7 +143,7 @@ def _plan_site(builder: PlanBuilder, settings: Settings, observed: State, result
     for conflict in observed.site.boot_conflicts:
         builder.warn(f"{UNIT}: {conflict}")
     for message in describe_outdated(observed.site):
-        builder.wait("NotReady", message)
+        builder.wait("NotReady", message, in_spec="failed")
     if message := describe_slurm_wait(observed.site, bool(results.renewed)):
         builder.wait_for_site(message)
 
@@ -350,7 +350,7 @@ def _wait_for_containers(builder: PlanBuilder, gpu: Gpu, names: list[str]) -> bo
     """Wait for the stopped containers, and return whether there are any."""
     if names:
         problem = f"{UNIT}: Stopped containers request {label(gpu)}: {', '.join(names)}."
-        builder.wait_for_site(f"{problem}\n{RECREATE}", "Busy")
+        builder.wait_for_site(f"{problem}\n{RECREATE}", "Busy", in_spec="progressing")
     return bool(names)
 
 

@@ -132,7 +132,9 @@ def unmet_settings(foreign: Foreign, settings: Settings) -> list[Pending]:
             f"The driver lacks {', '.join(missing)}, which bcd cannot add. {foreign.origin}\nAdd that with the "
             "driver's own tools, or set components to [] for this host."
         )
-    return [Pending("NotReady", f"{UNIT}: {message}", by_site=True).in_parts() for message in messages]
+    return [
+        Pending("NotReady", f"{UNIT}: {message}", by_site=True, in_spec="failed").in_parts() for message in messages
+    ]
 
 
 def describe_refusal(foreign: Foreign, target: Target, library: str | None, module: ModuleFile | None) -> str:

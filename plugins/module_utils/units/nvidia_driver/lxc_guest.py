@@ -27,7 +27,9 @@ def plan_guest(settings: Settings, observed: State, installation: Installation, 
     builder = PlanBuilder()
     loaded = observed.loaded
     if loaded is None:
-        builder.wait_for_site(f"{UNIT}: {OF_HYPERVISOR} It is not loaded.\nLoad it there, and restart this guest.")
+        builder.wait_for_site(
+            f"{UNIT}: {OF_HYPERVISOR} It is not loaded.\nLoad it there, and restart this guest.", in_spec="progressing"
+        )
         return builder.plan()
     target, _notes = target_of(settings, observed)
     if not target.accepts(*loaded):

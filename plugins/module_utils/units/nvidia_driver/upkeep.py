@@ -111,6 +111,7 @@ def plan_device_nodes(builder: PlanBuilder, nodes: Nodes) -> None:
             "NotReady",
             f"{UNIT}: Missing device nodes: {paths}. With NVreg_ModifyDeviceFiles=0 the host must create them, for "
             "example with a udev rule.",
+            in_spec="failed",
         )
     planned: set[tuple[str, ...]] = set()
     for node in nodes.missing if nodes.permissions else ():

@@ -107,7 +107,7 @@ def _report_kubernetes(builder: PlanBuilder, keys: Sequence[Key], runs_kubelet: 
                 "starts. Remove the parameter from this host's settings."
             )
             if runs_kubelet:
-                builder.wait_for_site(message)
+                builder.wait_for_site(message, in_spec="converged")
             else:
                 builder.warn(message)
         elif key.name in KUBE_PROXY_SETTINGS:

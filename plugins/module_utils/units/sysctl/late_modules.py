@@ -70,7 +70,9 @@ def plan_late_modules(builder: PlanBuilder, observed: LateModules) -> None:
     else:
         ensure_absent(builder, LOAD_FILE, observed.file, group=LOAD_FILE)
     for line in observed.blocks:
-        builder.wait_for_site(f"The next boot does not set the parameters of {line.module}. {line.describe_block()}")
+        builder.wait_for_site(
+            f"The next boot does not set the parameters of {line.module}. {line.describe_block()}", in_spec="converged"
+        )
 
 
 def _provider(key: Key) -> str:

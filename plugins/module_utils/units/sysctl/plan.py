@@ -87,7 +87,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.overrides:
         builder.advise(*override_notes(settings.keys, observed.overrides, FILE))
         for message in lost_at_boot(settings.keys, observed.overrides, FILE):
-            builder.wait_for_site(message)
+            builder.wait_for_site(message, in_spec="converged")
     report_caveats(builder, settings.keys, observed.caveats)
     return builder.plan()
 

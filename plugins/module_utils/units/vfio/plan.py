@@ -15,7 +15,7 @@ from ...engine.file_steps import ensure_absent, ensure_file, file_matches
 from ...engine.plan import History, Plan, PlanBuilder, follow_up
 from ...engine.predicted_host import is_known
 from ...engine.step import Effect, Step, fail, remove, run, set_value
-from ...engine.unit_names import IOMMU
+from ...engine.unit_names import IOMMU, KERNEL_ARGUMENTS
 from ...engine.unit_names import VFIO as UNIT
 from ...errors import Refused
 from ...installation import SCRIPT
@@ -111,6 +111,7 @@ def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) 
                 "NotReady",
                 f"{where} ({select}) meant GPU {address}, but a GPU has since left the PCI bus or joined it. Check "
                 "the host, or select by PCI address.",
+                in_spec="failed",
             )
             return False
         if not is_matched:
@@ -166,13 +167,23 @@ def _plan_hook(builder: PlanBuilder, is_wanted: bool, observed: State, history: 
     if not is_wanted:
         ensure_absent(builder, HOOK, observed.hook)
     elif not observed.has_program:
-        builder.wait("NotReady", f"{UNIT}: The libvirt hook needs {SCRIPT}. Install it with the role bcd_program.")
+        builder.wait(
+            "NotReady",
+            f"{UNIT}: The libvirt hook needs {SCRIPT}. Install it with the role bcd_program.",
+            in_spec="failed",
+        )
     else:
         schedules = (RELOAD_LIBVIRT,) if observed.libvirt else ()
         is_written = ensure_file(builder, HOOK, HOOK_TEXT, observed.hook, mode=0o755, schedules=schedules)
         if observed.libvirt and (is_written or RELOAD_LIBVIRT in history.follow_ups):
             action = f"Reload {' and '.join(observed.libvirt)}, so that libvirt finds the hook"
             builder.add(systemd.reload_services(observed.libvirt, action, completes=(RELOAD_LIBVIRT,)))
+
+
+def _awaits_console_argument(history: History) -> bool:
+    """Return whether the next boot has the argument that keeps the firmware's console off the GPU."""
+    arguments = history.applied.get(KERNEL_ARGUMENTS, {}).get("arguments", ())
+    return any("sysfb_init" in argument for argument in arguments)
 
 
 def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[list[Card], list[Card]]:
@@ -204,6 +215,7 @@ def _admit(builder: PlanBuilder, observed: State, history: History) -> tuple[lis
                     "NotReady",
                     f"{UNIT}: Before Linux 6.0, the firmware's console stays on GPU {card.gpu.pci} and keeps a virtual "
                     "machine from using it.\nAdd initcall_blacklist=sysfb_init to kernel-arguments, and reboot.",
+                    in_spec="progressing" if _awaits_console_argument(history) else "failed",
                 )
             if card.users.resident:
                 builder.wait(

@@ -165,6 +165,7 @@ def test_a_source_that_is_turned_off_is_not_added_and_stops_only_an_installation
 
     [wait] = converge_unit(UNIT, bare, {"repository": "vendor"}).pending
     assert f"turned off in {path}" in wait.message
+    assert wait.in_spec == "progressing"
     assert converge_unit(UNIT, in_service, {"repository": "vendor"}).state == "converged"
     for host in (bare, in_service):
         assert {name: text for name, text in configuration(host).items() if name.startswith("/etc/apt/")} == files

@@ -183,6 +183,7 @@ def test_the_sites_own_template_is_waited_for_without_a_restart():
     host.put(f"{config}.tmpl", "version = 2\n")
     [wait] = converge_unit(UNIT, host, {}).pending
     assert f"Add it to your template {config}.tmpl" in wait.message
+    assert wait.in_spec == "failed"
     assert restarts(host) == 0
 
     host.put(f"{config}.tmpl", f"version = 2\n{NVIDIA_TABLES[1]}")

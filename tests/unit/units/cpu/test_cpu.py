@@ -393,6 +393,7 @@ def test_the_unit_waits_while_tuned_sets_another_governor_at_boot():
     host.put("/etc/systemd/system/multi-user.target.wants/tuned.service", "")
     [wait] = converge_cpu(host, {"governor": "performance"}).pending
     assert "tuned's profile desktop sets governor=conservative|powersave" in wait.message
+    assert wait.in_spec == "converged"
     host.put("/etc/tuned/desktop/tuned.conf", "[main]\ninclude=desktop\n[cpu]\ngovernor = performance\n")
     assert converge_cpu(host, {"governor": "performance"}).state == "converged"
 

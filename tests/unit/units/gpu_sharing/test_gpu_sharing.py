@@ -239,7 +239,9 @@ def test_without_a_driver_it_waits(rc: int, text: str) -> None:
 def test_without_systemd_it_waits() -> None:
     host = two()
     del host.files["/run/systemd/system"]
-    assert reasons(converge_unit(UNIT, host, MPS)) == ["NotReady"]
+    [wait] = converge_unit(UNIT, host, MPS).pending
+    assert wait.reason == "NotReady"
+    assert wait.in_spec == "failed"
 
 
 # -- MIG

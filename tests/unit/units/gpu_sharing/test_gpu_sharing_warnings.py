@@ -69,3 +69,4 @@ def test_nvidias_device_plugin_needs_its_own_time_slicing(suffix, state):
     outcome = converge_unit(UNIT, host, TIMESLICE)
     assert outcome.state == state
     assert all("sharing.timeSlicing" in wait.message for wait in outcome.pending)
+    assert all(wait.in_spec == "converged" for wait in outcome.pending)

@@ -221,6 +221,7 @@ def test_a_kernel_without_2_mib_pages_waits() -> None:
     assert reason == "NotReady"
     assert "hugepages-2048kB" in message
     assert passes(host, {"pages2m": 0}).pending == ()
+    assert converge_hugepages(host, {"pages2m": 8}).pending[0].in_spec == "failed"
 
 
 # -- 1 GiB pages: the boot loader
@@ -458,6 +459,7 @@ def test_another_mount_at_the_mount_point_is_reported() -> None:
     assert reason == "NotReady"
     assert "pagesize=2M" in message
     assert "Unmount" in message
+    assert converge_hugepages(host, {"pages1g": 2}).pending[0].in_spec == "failed"
 
 
 def test_pages_in_use_are_never_released() -> None:
@@ -652,7 +654,9 @@ def test_the_unit_waits_while_tuned_sets_another_policy_at_boot(section, state):
     host.put(f"{SYSTEM}/multi-user.target.wants/tuned.service", "")
     host.put("/etc/tuned/active_profile", "site\n")
     host.put("/etc/tuned/profiles/site/tuned.conf", f"[{section}]\ntransparent_hugepages=never\n")
-    assert converge_hugepages(host, {"transparent": "madvise"}).state == state
+    outcome = converge_hugepages(host, {"transparent": "madvise"})
+    assert outcome.state == state
+    assert all(wait.in_spec == "converged" for wait in outcome.pending)
 
 
 def test_a_pool_of_another_size_counts_against_the_memory():

@@ -239,6 +239,7 @@ def test_guests_keep_intels_argument_while_they_have_pci_devices(loader):
     host = with_guest(loader, "GenuineIntel")
     [wait] = converge_iommu(host, None).pending
     assert "router" in wait.message
+    assert wait.in_spec == "progressing"
     assert "intel_iommu=on" in next_line(host)
     host.put("/etc/libvirt/qemu/router.xml", "<domain/>")
     assert converge_iommu(host, None).state == "converged"

@@ -373,6 +373,7 @@ def test_a_worker_that_a_boot_would_break_joins_but_is_not_converged(cluster, pa
     host.put(path, text)
     [wait] = passed(host).pending
     assert wait.message.startswith(path)
+    assert wait.in_spec == "converged"
     assert joins(host)
     host.put(path, "")
     assert passed(host).state == "converged"
@@ -389,6 +390,7 @@ def test_bridged_guests_are_not_put_behind_a_drop_policy(unit, settings, rule):
     outcome = converge_unit(unit, host, settings)
     assert not outcome.changed
     assert "iptables -I FORWARD -i br0 -o br0 -j ACCEPT" in outcome.pending[0].message
+    assert outcome.pending[0].in_spec == "progressing"
     rules.append(f"-A FORWARD {rule} -j ACCEPT")
     assert converge_unit(unit, host, settings).state == "converged"
     assert host.exists("/sys/module/br_netfilter")

@@ -157,6 +157,7 @@ def test_a_new_address_waits_while_the_kubelet_uses_the_old_one(node: Any) -> No
     wait = found.pending[0]
     assert wait.by_site
     assert f"still uses {SERVER}" in wait.message
+    assert wait.in_spec == "failed"
     assert f"server: {WANT.api_server} in /etc/kubernetes/kubelet.conf" in wait.message
 
 

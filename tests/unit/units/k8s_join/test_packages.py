@@ -613,6 +613,7 @@ def test_a_different_installed_patch_keeps_a_new_worker_waiting() -> None:
     assert touched(host) == []
     [wait] = outcome.pending
     assert "kubelet 1.31.13" in wait.message
+    assert wait.in_spec == "failed"
     assert not wait.by_release
     assert converge_packages(host, {"minor": "1.31"}).state == "converged"
 

@@ -111,7 +111,9 @@ def test_a_finished_upgrade_gives_no_warning():
 
 def test_a_later_patch_release_waits_for_the_upgrade_and_an_earlier_one_changes_nothing():
     host = worker(upgraded=KUBE)
-    assert waits_only_for_the_upgrade(upgrade_packages(host, {**NEXT, "version": "1.32.10"}))
+    outcome = upgrade_packages(host, {**NEXT, "version": "1.32.10"})
+    assert waits_only_for_the_upgrade(outcome)
+    assert outcome.pending[0].in_spec == "converged"
     outcome = upgrade_packages(host, {**NEXT, "version": "1.32.1"})
     assert outcome.state == "converged"
     assert "Set it to 1.32.3" in outcome.warnings[0]

@@ -426,6 +426,7 @@ def test_a_hidden_option_of_a_built_in_module_waits_until_the_command_line_has_i
     [wait] = converge_modules(host, settings).pending
     assert wait.reason == "NotReady"
     assert "Add ext4.unseen=1 to the kernel-arguments unit" in wait.message
+    assert wait.in_spec == "failed"
     StateFiles(host).apply("kernel-arguments", {"arguments": ["ext4.unseen=1"]})
     assert [wait.reason for wait in converge_modules(host, settings).pending] == ["RebootRequired"]
     host.put("/proc/cmdline", "ro ext4.unseen=1\n")

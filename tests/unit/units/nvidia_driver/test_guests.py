@@ -79,6 +79,7 @@ def test_an_lxc_guest_waits_for_the_libraries_of_the_hypervisors_new_driver():
     host.show()
     [wait] = converge_driver(host, README).pending
     assert f"driver {OLD}, but its libraries are {NEW}" in wait.message
+    assert wait.in_spec == "failed"
     assert f"apt-mark unhold {' '.join(LIBRARIES)}" in wait.message
 
 
@@ -87,6 +88,7 @@ def test_an_lxc_guest_waits_for_the_hypervisor_to_load_the_driver():
     host.put("/dev/nvidiactl", "")  # LXC's mount point for a node that is missing
     [wait] = converge_driver(host, README).pending
     assert "It is not loaded" in wait.message
+    assert wait.in_spec == "progressing"
     assert changes(host) == []
 
 

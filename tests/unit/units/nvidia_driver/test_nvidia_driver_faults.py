@@ -445,6 +445,7 @@ def test_nodes_that_the_driver_leaves_to_others_are_not_created() -> None:
     assert done.state == "progressing"
     assert reasons(done) == ["NotReady"]
     assert "/dev/nvidia0. With NVreg_ModifyDeviceFiles=0" in done.pending[0].message
+    assert done.pending[0].in_spec == "failed"
     assert not [call for call in host.calls if call.startswith(("mknod", "nvidia-modprobe"))]
 
 

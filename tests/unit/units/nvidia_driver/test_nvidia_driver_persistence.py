@@ -225,6 +225,7 @@ def test_turning_the_mode_off_is_a_disruption_that_a_limit_does_not_undo():
     host.machine.occupy(1, 4243)
     [wait] = run_section(host, units, "gpu")["gpu-settings"].pending
     assert "Persistence mode is off on GPU(s) 0, 1" in wait.message
+    assert wait.in_spec == "converged"
     host.boot()
     assert modes(host) == [False, False]
 

@@ -41,6 +41,7 @@ def test_the_unit_waits_for_a_service_that_resets_its_value(files, advice, path)
     host = FakeHost({**LIVE, **files})
     [wait] = promises.converge_unit(UNIT, host, SETTINGS).pending
     assert wait.by_site
+    assert wait.in_spec == "converged"
     assert advice in wait.message
 
     tape = {}

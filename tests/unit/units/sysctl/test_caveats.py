@@ -71,6 +71,7 @@ def test_a_late_module_that_the_site_blacklists_is_a_wait():
     host = machine(CONNTRACK, {**LOADED, "/etc/modprobe.d/site.conf": "blacklist nf_conntrack\n"})
     [wait] = converge_unit(UNIT, host, CONNTRACK).pending
     assert "/etc/modprobe.d/site.conf contains 'blacklist nf_conntrack'" in wait.message
+    assert wait.in_spec == "converged"
     host.put("/etc/modprobe.d/site.conf", "")
     assert converge_unit(UNIT, host, CONNTRACK).state == "converged"
 
@@ -114,6 +115,7 @@ def test_a_value_that_a_running_kubelet_replaces_is_a_wait():
     host = machine({"vm.overcommit_memory": 2}, kubelet)
     [wait] = converge_unit(UNIT, host, {"vm.overcommit_memory": 2}).pending
     assert "kubelet needs vm.overcommit_memory = 1" in wait.message
+    assert wait.in_spec == "converged"
     assert converge_unit(UNIT, host, {"vm.overcommit_memory": 1}).state == "converged"
 
 

@@ -210,6 +210,13 @@ def test_a_desktop_on_the_console_keeps_its_gpu_at_boot_too():
     assert host.text(SCRIPT) is None
 
 
+def test_the_firmwares_console_fails_a_node_spec_unless_the_next_boot_removes_it():
+    host = with_console("5.15.0-122-generic")
+    assert converge_unit(UNIT, host, ONE).pending[0].in_spec == "failed"
+    StateFiles(host).apply("kernel-arguments", {"arguments": ["initcall_blacklist=sysfb_init"]})
+    assert converge_unit(UNIT, host, ONE).pending[0].in_spec == "progressing"
+
+
 def test_an_old_kernel_waits_until_the_firmwares_console_is_gone():
     host = with_console("5.15.0-122-generic")
     assert "initcall_blacklist=sysfb_init" in converge_unit(UNIT, host, ONE).pending[0].message

@@ -54,6 +54,7 @@ def _plan(unit: str, spec: SiteSpec | None, history: History) -> Plan:
             f"{unit}: The CDI spec {spec.path} is outdated, so containers get no GPU from it.\n"
             f"Run nvidia-ctk cdi generate --output={spec.path}, or remove the file if it is unused.\n"
             f"To keep it current from now on, set cdi: true in {CONTAINER_TOOLKIT}.",
+            in_spec="progressing" if spec.can_refresh else "failed",
         )
     return builder.plan()
 

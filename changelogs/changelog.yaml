@@ -2191,7 +2191,9 @@ releases:
         - '**17. If** ``converge``, **the role or a module fails with "Driver ...
           stays"**, a job, server, container or pod uses the driver that it would
           replace. Run ``rollout``. To install the packages as before, set ``bcd_converge_spare_driver:
-          false``, or ``spare_driver: false`` for a module. NodeSpecs are not affected.'
+          false``, or ``spare_driver: false`` for a module. NodeSpecs, and any signed
+          spec, still install them. If you sign your inventory''s units, keep ``bcd_converge_spare_driver:
+          true``.'
         - '**18. If** ``rollout`` **or** ``reset`` **must skip a host whose server
           has a GPU**, as before, set ``bcd_rollout_restart_workloads`` or ``bcd_reset_restart_workloads``
           to false. They now stop a server such as vLLM and start it again, as ``patch``
@@ -2202,7 +2204,8 @@ releases:
           inventory, ``patch`` would obey that too.'
         - '**20. If you delete a setting from a task of a unit''s module**, it now
           stays on the host, because a task adds its settings to those that the unit
-          has. Remove it with ``state: absent``, or set ``exclusive: true``.'
+          has. Name it in a task with ``state: absent``, or ``state: unmanaged`` for
+          the six modules of step 37. Or set ``exclusive: true``.'
         - '**21. If you delete a setting from** ``units``, or from a ``bcd_converge_units``
           that a play, ``vars_files`` or a role sets, it now stays on the host. Move
           the variable to the inventory, or set ``bcd_converge_keep_units: false``,
@@ -2256,15 +2259,17 @@ releases:
           runs, stop that container first. NodeSpecs are not affected.'
         - '**33. If you have edited the assignment of a bound hold**, the next run
           replaces the hold, or fails while its container runs. The edit used to be
-          ignored with a warning, as it still is in a NodeSpec. To keep the hold as
-          it is, undo the edit.'
+          ignored with a warning. In a NodeSpec the hold stays and fails as ``hold-differs``,
+          now also without ``complete``, so give it a new ``allocation_id``. To keep
+          the hold as it is, undo the edit.'
         - '**34. If you read other tasks'' devices from** ``cdi_devices`` of ``cdi_holds``,
           read ``cdi_devices`` of each entry of ``holds``. The result now has only
           the devices of the task''s own assignments.'
         - '**35. If a workload manager gets "Permission denied" for a hold''s env
-          file**, set ``bcd_config_env_file_group`` to its group, and run ``enroll``.
-          Only root and the group ``docker`` can read the file of a hold with an ``env``,
-          also under a NodeSpec.'
+          file**, set ``bcd_config_env_file_group`` to its group, and run ``enroll``
+          and then ``converge``. ``enroll`` also turns the agent on, unless you set
+          ``bcd_enroll_agent: false``. Only root and the group ``docker`` can read
+          the file of a hold with an ``env``, also under a NodeSpec.'
         - '**36. If a plain hold fails with "this host has no CDI spec from NVIDIA"**,
           converge ``container-toolkit`` with ``cdi: true``. NodeSpecs are not affected.'
         - '**37. If** ``state: absent`` **fails with "Cannot be absent"**, write ``state:
@@ -2614,7 +2619,8 @@ releases:
           defaults of ``patch``: they drain, wait for Jobs, restart servers, and end
           no job or guest. You can delete ``bcd_maintenance_restart_workloads: true``,
           ``bcd_maintenance_wait_for_jobs: true`` and ``bcd_converge_spare_driver:
-          true`` from the README''s inventory.'
+          true`` from the README''s inventory. Keep the last one if you sign your
+          specs.'
         - 'Units and holds - an inventory, roles and tasks can share a host. Their
           settings merge, and a unit stays until you set it to ``absent`` or ``unmanaged``.
           A task needs ``exclusive: false`` only beside ``bcd_converge_keep_units:

@@ -33,10 +33,12 @@ POOL_SIZE = 20  # of the patch run, with which a larger pool is compared
 # The goal is the cost of release 1.3.0, as a multiple of the newest release's. Add each new release: 1.4.0 costs 1.16
 # times as much as 1.3.0, and 1.5.0 costs 0.90 times as much as 1.4.0. By the figures in their manuals, 1.5.0 costs 17
 # empty tasks a host, and 1.6.0 costs 14. 1.7.0 costs 0.965 times as much as 1.6.0, or 14.4 empty tasks in that run.
+# By its manual, 2.0.0 costs 14 empty tasks, as 1.7.0 does by its own.
 COST_OF_1_3 = {
     "a961f051": 0.86 / 0.90,
     "2835fbbe": 0.86 / 0.90 / (14 / 17),
     "e1e82765": 0.86 / 0.90 / (14 / 17) / 0.965,
+    "cc47f72f": 0.86 / 0.90 / (14 / 17) / 0.965 / (14 / 14),
 }
 ROLLOUT = "bettercompute.bcd.rollout"
 UNATTENDED = {

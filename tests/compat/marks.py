@@ -11,9 +11,8 @@ from tests.compat.versions import RELEASES
 
 
 def newest_in_ci(releases):
-    """Return a parameter for each release. CI runs the newest, and `make test-matrix` the others too."""
-    *older, newest = releases
-    return [*(pytest.param(commit, marks=pytest.mark.matrix) for commit in older), newest]
+    """Return a parameter for each release. CI runs only the newest of RELEASES, and `make test-matrix` all."""
+    return [pytest.param(commit, marks=() if commit == RELEASES[-1] else pytest.mark.matrix) for commit in releases]
 
 
 # Tests of the first promise take the fixture `release` only as the newest one.

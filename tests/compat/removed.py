@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The public plugins of release 1.7.0 that are gone. test_interface.py compares them with that release."""
+"""The public plugins that are gone. test_interface.py compares them with each release since 1.7.0."""
 
 from __future__ import annotations
 

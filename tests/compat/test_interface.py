@@ -10,10 +10,10 @@ import copy
 import pytest
 
 from tests.compat.manuals import mentions, porting_guide, read_manual
-from tests.compat.marks import newest_release
+from tests.compat.marks import newest_in_ci, newest_release
 from tests.compat.removed import REDIRECTED, REMOVED
 from tests.compat.surface import PLUGIN_TYPES, find_breaks, read_options, read_surface, subject_of
-from tests.compat.versions import extract_release
+from tests.compat.versions import SINCE_1_7, extract_release
 from tests.source.variable_names import documented_names, warnings_about
 
 
@@ -35,15 +35,16 @@ def test_the_porting_guide_names_each_break_of_the_manual(release, released, wor
     assert [line for line in shown if not mentions(guide, subject_of(line))] == []
 
 
-@newest_release
+@pytest.mark.parametrize("release", newest_in_ci(SINCE_1_7), indirect=True)
 def test_the_list_of_removed_plugins_is_complete(released, working):
     gone = {(kind, name) for kind in (*PLUGIN_TYPES, "role") for name in released[kind] if name not in working[kind]}
-    assert gone - REDIRECTED == {(kind, name) for kind, names in REMOVED.items() for name in names}
+    listed = {(kind, name) for kind, names in REMOVED.items() for name in names if name in released[kind]}
+    assert gone - REDIRECTED == listed
 
 
 @newest_release
 def test_every_part_of_the_interface_is_read(released):
-    assert all(released.values())
+    assert [part for part, content in released.items() if not content] == ["filter"]  # every filter is private
     assert released["module"]["cdi_holds"]["options"]["assignments"]["options"]["allocation_id"]["required"]
     assert released["module"]["sysctl"]["returns"]["reboot_required"]["type"] == "bool"
     assert released["role"]["bcd_program"]["defaults"]["bcd_program_python"] == '"/usr/bin/python3"'

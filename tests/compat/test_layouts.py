@@ -76,7 +76,6 @@ PROJECTS = {
         f"-i inventories/prod {BCD}.converge -e bcd_node_spec_dir=specs",
         {**BESIDE_SITE, f"specs/{HOST}.json": '{"generation": 1, "host": {"sysctl": {"vm.swappiness": 10}}}'},
     ),
-    "reboot beside the role": Project(f"-i inventories/prod {BCD}.reboot", BESIDE_SITE, converges=False),
     "a tag skipped in ansible.cfg": Project(
         f"-i hosts.yml {BCD}.status", {"hosts.yml": YAML, "ansible.cfg": "[tags]\nskip = bcd_k8s_join"}, converges=False
     ),
@@ -109,6 +108,7 @@ PROJECTS = {
     ),
 }
 VARIANTS = {
+    "reboot beside the role": Project(f"-i inventories/prod {BCD}.reboot", BESIDE_SITE, converges=False),
     "reboot, with a second inventory": Project(
         f"-i staging/hosts.yml {BCD}.reboot",
         {**STAGING, "hosts": OTHER_INI, "group_vars/all.yml": WINDOW},

@@ -14,7 +14,7 @@ import pytest
 from tests.compat.hosts import GPU0, GPU1, read_files, write_config
 from tests.compat.marks import newest_in_ci
 from tests.compat.test_upgrade import CDI_WATCH, HOLDS_AT_BOOT, INDEX_NAMES, NAMES_RELEASE
-from tests.compat.versions import RELEASES, simulated
+from tests.compat.versions import BEFORE_2, RELEASES, simulated
 from tests.sim import slurm
 from tests.sim.host import SimulatedHost
 
@@ -30,6 +30,13 @@ def run(version, tree, **modules):
     return dict(zip(modules, version.play(tasks, simulated(tree.parent, {HOST: {}})).results(HOST)))
 
 
+def record_rollout(release, state, **options):
+    """Return the module with which the release's rollout records a state, and its options."""
+    if release.commit in BEFORE_2:
+        return {"rollout_state": {"state": state, **options}}
+    return {"_maintenance": {"request": "record_rollout", "arguments": {"state": state, "options": options}}}
+
+
 # The first release had none of these features.
 @pytest.mark.parametrize("release", newest_in_ci(RELEASES[1:]), indirect=True)
 def test_its_records_stay_in_force(release, current, tmp_path):
@@ -42,7 +49,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
         address = gpus.cards[0].pci[4:-2].lower()
     units = {"container-toolkit": {}}
     run(release, tree, host_section={"units": units}, slurm_gres=GRES, cdi_holds={"assignments": [FOR_PODS]})
-    run(release, tree, rollout_state={"state": "applying", "drained": True})
+    run(release, tree, **record_rollout(release, "applying", drained=True))
     slurm.install(host.tree, HOST)
     host.write("/dev/kmsg", f"4,1,1,-;NVRM: Xid (PCI:{address}): 79, pid=1, name=python, Error\n")
     before = run(
@@ -50,7 +57,7 @@ def test_its_records_stay_in_force(release, current, tmp_path):
         tree,
         gpu_health={"fail_on": "never"},
         slurm_node={"state": "drained"},
-        rollout_state={"state": "failed", "reason": "The canary failed."},
+        **record_rollout(release, "failed", reason="The canary failed."),
         host_info={"availability": True},
     )
     host.write("/dev/kmsg", "")

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The programs in the manual of release 1.7.0 run on the working tree: unchanged, or after the porting guide's step."""
+"""The programs in the newest release's manual run on the working tree. Only a porting guide's step may edit one."""
 
 from __future__ import annotations
 
@@ -11,13 +11,14 @@ import re
 import shlex
 import subprocess
 import sys
+from collections import Counter
 from pathlib import Path
 
 import pytest
 
 from tests import pki
 from tests.compat.hosts import GPU0
-from tests.compat.manuals import manual_files, porting_guide
+from tests.compat.manuals import manual_files
 from tests.compat.marks import newest_release
 from tests.compat.versions import TIMEOUT
 from tests.sim import fleet
@@ -30,16 +31,18 @@ pytestmark = newest_release
 MACHINES = {
     "sandbox": machine("debian", cpus=128, memory_mb=262144, runtime_1g=40, boot_1g=80),
     "gpu": PROFILES["h100"],
+    "cpu": PROFILES["debian"],
+    "login": PROFILES["debian"],
 }
-# Saves the spec of the hold whose device it is given, and so fails unless that hold is bound.
-DOCKER = '#!/bin/sh\necho "$@" > /var/tmp/docker-arguments\ncp /etc/cdi/bcd-job_42.json /var/tmp/held.json\n'
+# Saves the spec of the job's hold, and so fails unless that hold is bound.
+DOCKER = '#!/bin/sh\necho "$@" > /var/tmp/docker-arguments\ncp /etc/cdi/bcd-job_*.json /var/tmp/held.json\n'
 
 
 class Project:
     """A folder with the manual's files, beside simulated hosts that have the manual's names."""
 
     def __init__(self, release, current, folder):
-        self.release, self.current, self.folder = release, current, folder
+        self.current, self.folder = current, folder
         self.files = manual_files(release.source)
         self.inventory = None
 
@@ -53,17 +56,10 @@ class Project:
             (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
             (self.folder / name).write_text(re.sub(r"(?m)^ *repository: vendor.*\n", "", self.files[name]))
 
-    def port(self, name, old, new, step):
-        """Edit a file as the porting guide says. `step` is the text by which the guide names the edit."""
-        assert step in porting_guide(self.release.source)
-        text = (self.folder / name).read_text()
-        assert old in text
-        (self.folder / name).write_text(text.replace(old, new))
-
-    def run(self, arguments, rc=0):
+    def run(self, arguments):
         """Run ansible-playbook, and return its output."""
         done = self.current.run_in_project(self.folder, *shlex.split(arguments), "-i", self.inventory)
-        assert done.returncode == rc, done.stdout[-4000:] + done.stderr
+        assert done.returncode == 0, done.stdout[-4000:] + done.stderr
         return done.stdout
 
 
@@ -72,24 +68,21 @@ def project(release, current, tmp_path):
     return Project(release, current, tmp_path)
 
 
-def test_the_readmes_role_runs_unchanged_and_its_job_after_one_step(project):
+def test_the_readmes_role_and_job_run_unchanged(project):
     [host] = project.simulate("gpu")
     host.write("/usr/local/sbin/docker", DOCKER, 0o755)
     project.save("gpus.yml", "site.yml", "job.yml")
 
-    refused = project.run("-i gpus.yml site.yml job.yml", rc=2)  # only its last task, `assignments: []`
+    project.run("-i gpus.yml site.yml job.yml")
 
-    assert "exclusive" in refused
     assert "all" in {device["name"] for device in json.loads(host.read("/etc/cdi/nvidia.json"))["devices"]}
     assert host.read("/proc/sys/vm/max_map_count") == "1048576\n"
-    assert GPU0 in host.read("/var/tmp/docker-arguments") + host.read("/var/tmp/held.json")
-
-    project.port("job.yml", "{assignments: []}", "{assignments: [], exclusive: true}", step="exclusive: true")
-    project.run("-i gpus.yml job.yml")
-
-    assert not Path(host.tree, "etc/cdi/bcd-job_42.json").exists()
+    assert GPU0 in host.read("/var/tmp/held.json")
+    assert f"--device bcd.dev/gpu={GPU0} " in host.read("/var/tmp/docker-arguments")
+    assert list(Path(host.tree, "etc/cdi").glob("bcd-job_*")) == []
 
 
+@pytest.mark.matrix  # in CI, test_writers.py binds and releases an inventory's hold
 def test_a_hold_in_the_inventory_is_bound_and_released(project):
     [host] = project.simulate("gpu")
     project.save("gpus.yml", "holds.yml")
@@ -129,15 +122,37 @@ def test_the_fleet_config_runs_unchanged(project):
 
 
 @pytest.mark.matrix
-def test_the_training_host_runs_unchanged(project):
+def test_the_override_of_a_mig_layout_runs_unchanged(project):
     [host] = project.simulate("gpu")
-    host.write("/etc/security/limits.d/README", "")  # the directory comes with PAM
-    project.save("gpus.yml", "group_vars/all/training.yml", "training-host.yml")
+    project.save("gpus.yml", "host_vars/gpu-01.yml")
 
-    project.run("-i gpus.yml training-host.yml")
+    project.run("-i gpus.yml bettercompute.bcd.converge")
 
-    host.reboot()
-    assert "numa_balancing=disable" in host.read("/proc/cmdline")
+    profiles = re.findall(r"MIG (\S+)", host.run("nvidia-smi", "-L").stdout)
+    assert Counter(profiles) == {"3g.40gb": 2, "2g.20gb": 2, "1g.10gb": 4}
+
+
+@pytest.mark.matrix
+def test_the_cluster_with_an_override_for_a_group_runs_unchanged(project):
+    """The simulator lacks NVIDIA's repository, so the run leaves the driver out."""
+    hosts = project.simulate("gpu", "cpu", "login")
+    project.save("nodes.yml")
+
+    project.run("-i nodes.yml bettercompute.bcd.converge -e bcd_converge_only=sysctl,cpu,kernel-arguments")
+
+    assert [host.read("/proc/sys/vm/max_map_count") for host in hosts] == ["1048576\n"] * 3
+    assert ["numa_balancing=disable" in host.read("/boot/grub/grub.cfg") for host in hosts] == [True, False, False]
+
+
+@pytest.mark.matrix
+def test_a_reboot_runs_with_the_maintenance_settings_unchanged(project):
+    [host] = project.simulate("gpu")
+    settings = [f"group_vars/all/{name}.yml" for name in ("rollout", "workloads", "reset", "maintenance")]
+    project.save("gpus.yml", *settings)
+
+    project.run("-i gpus.yml bettercompute.bcd.converge bettercompute.bcd.reboot -e bcd_reboot_request=may")
+
+    assert host.read("/var/lib/sim/boots") == "2"
 
 
 @pytest.mark.matrix

@@ -17,7 +17,7 @@ from tests.sim.test_patch import NEW, OUTDATED
 
 pytestmark = pytest.mark.matrix
 
-V1_4, V1_5, _V1_6, V1_7 = RELEASES[5:9]
+V1_4, V1_5, _V1_6, V1_7, V2_0 = RELEASES[5:10]
 RECIPE = {"bcd_reboot_request": "may", "bcd_reboot_update_system": True}
 KEPT_DRAIN = "/var/lib/bcd-hostconfig/kept-drain.json"
 
@@ -35,6 +35,7 @@ def patch_record(host):
         (V1_5, "patch", {}),
         (V1_7, "reboot", RECIPE),
         (V1_7, "patch", {}),
+        (V2_0, "patch", {}),
     ],
     indirect=["release"],
 )
@@ -56,7 +57,9 @@ def test_it_is_finished(release, current, tmp_path, playbook, variables, stage, 
 
 
 @pytest.mark.parametrize(
-    ("release", "playbook", "variables"), [(V1_7, "reboot", RECIPE), (V1_7, "patch", {})], indirect=["release"]
+    ("release", "playbook", "variables"),
+    [(V1_7, "reboot", RECIPE), (V1_7, "patch", {}), (V2_0, "patch", {})],
+    indirect=["release"],
 )
 def test_its_kept_drain_is_finished(release, current, tmp_path, playbook, variables):
     host = build(tmp_path, {"gpu": None}, {"gpu": OUTDATED}).host("gpu")

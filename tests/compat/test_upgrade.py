@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import ACCEPTED_INPUT, StateFiles
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
 from tests import pki
 from tests.compat.hosts import (
@@ -24,11 +24,15 @@ from tests.compat.hosts import (
     read_files,
     write_config,
 )
-from tests.compat.versions import RELEASES, Run, controller, simulated
+from tests.compat.marks import newest_in_ci
+from tests.compat.versions import BEFORE_2, RELEASES, Run, controller, simulated
 from tests.output_schemas import FLEET_REPORT
 from tests.unit.fakes.fake_host import FakeHost
 
 ASKED = "/var/lib/bcd-hostconfig/asked.json"
+# The format version in which each release writes that file, and the releases that cannot read the working tree's.
+ASKED_FORMATS = {**dict.fromkeys(BEFORE_2, 1), "cc47f72f": 2}
+WITH_OLDER_FORMAT = [commit for commit in RELEASES if ASKED_FORMATS[commit] < ACCEPTED_INPUT.version]
 PROFILES = {"debian": "debian", "gpu": "h100", "signed": "rocky", "worker": "worker-bare"}
 
 KERNEL_HOST = {
@@ -195,6 +199,11 @@ def test_the_release_left_something_to_take_over(fleet):
     assert all(summarize(fleet.status, host) for host in fleet.hosts)
 
 
+def test_the_release_wrote_its_format(release, fleet):
+    asked = json.loads((fleet.trees / "debian-01" / ASKED[1:]).read_text())
+    assert asked["version"] == ASKED_FORMATS[release.commit]
+
+
 def test_status_reports_what_the_release_reported(fleet, status):
     for host in fleet.hosts:
         expected = summarize(fleet.status, host)
@@ -209,6 +218,7 @@ def test_status_reports_what_the_release_reported(fleet, status):
 
 def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fleet, trees, converge):
     is_before_1_2 = release.commit in RELEASES[:3]
+    may_be_rewritten = NAMES_RELEASE | (INDEX_NAMES | PRIVATE_ENV if release.commit in BEFORE_2 else set())
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
@@ -219,7 +229,7 @@ def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fl
             added = DRACUT
         assert after.keys() - before.keys() == added, host
         rewritten = {path for path in before if after.get(path) != before[path]}
-        assert rewritten <= INDEX_NAMES | NAMES_RELEASE | PRIVATE_ENV, host
+        assert rewritten <= may_be_rewritten, host
         assert bool(converge.stats[host]["changed"]) == bool(added or rewritten), host
     units = [unit for result in converge.results("gpu-01") for unit in result.get("units") or ()]
     assert {step["disruption"] for unit in units for step in unit["steps"]} <= {"none"}
@@ -246,6 +256,7 @@ def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet,
     assert read_files(tmp_path / "signed-01") == read_files(fleet.trees / "signed-01")
 
 
+@pytest.mark.parametrize("release", newest_in_ci(WITH_OLDER_FORMAT), indirect=True)
 def test_the_agent_of_the_release_changes_nothing_after_a_run_of_the_working_tree(release, current, fleet, tmp_path):
     copy_trees(fleet.trees / "debian-01", tmp_path / "debian-01")
     inventory = simulated(tmp_path, {"debian-01": {**KERNEL_HOST, "bcd_converge_generation": 4}})
@@ -302,12 +313,13 @@ def removed(release, current, fleet, converge):
         for host, own in fleet.hosts.items()
     }
     named["gpu-01"]["bcd_devices_exclusive"] = True
+    of_release = empty if release.commit in BEFORE_2 else named
     copies = []
-    for version, name, hosts in ((current, "removed-by-current", named), (release, "removed-by-release", empty)):
+    for version, name, hosts in ((current, "removed-by-current", named), (release, "removed-by-release", of_release)):
         copies.append(copy_trees(fleet.trees, fleet.trees.with_name(name)))
         version.play("converge", simulated(copies[-1], hosts))
     # The release ends its holds after the units, and some GPU units wait for that.
-    release.play("converge", simulated(copies[-1], {"gpu-01": empty["gpu-01"]}))
+    release.play("converge", simulated(copies[-1], {"gpu-01": of_release["gpu-01"]}))
     return copies
 
 

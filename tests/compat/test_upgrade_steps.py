@@ -3,12 +3,13 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """The steps of docs/upgrading.md change no setting of a host in service, and neither stop nor release anything.
 
-The newest release has given the host units from the inventory and from tasks, holds, the helper and the agent.
+A release has given the host units from the inventory and from tasks, holds, the helper and the agent.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import time
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,13 +18,13 @@ from types import SimpleNamespace
 import pytest
 
 from tests.compat.hosts import GPU0, GPU1, NAMES_RELEASE, read_files
-from tests.compat.marks import newest_release
-from tests.compat.versions import simulated
+from tests.compat.marks import newest_in_ci
+from tests.compat.versions import BEFORE_2, SINCE_1_7, simulated
 from tests.sim import helper_socket
 from tests.sim.host import SimulatedHost
 from tests.sim.marks import with_accounts
 
-pytestmark = [newest_release, with_accounts]
+pytestmark = [pytest.mark.parametrize("release", newest_in_ci(SINCE_1_7), indirect=True), with_accounts]
 
 HOST = "gpu-01"
 SERVER = {"allocation_id": "server", "binding": "BINDING_HOLD", "devices": [{"id": GPU1}], "env": ["TOKEN=secret"]}
@@ -34,7 +35,7 @@ VARIABLES = {
     "bcd_converge_units": {
         "sysctl": {"vm.swappiness": 10},
         "nvidia-driver": {"branch": "580"},
-        "container-toolkit": {},  # which allowed only CDI
+        "container-toolkit": {},  # which allows only CDI through the helper, as it did for everyone before 2.0.0
     },
     "bcd_devices_assignments": [SERVER],
 }
@@ -72,6 +73,14 @@ def read_settings(host):
     return {path: digest for path, digest in files.items() if not path.startswith(programs)}
 
 
+def read_protocol(version):
+    """Return the major release whose helper and agent a version works with. Those before 2.0.0 do not state it."""
+    if version.commit in BEFORE_2:
+        return 1
+    text = (version.source / "plugins/module_utils/installation.py").read_text()
+    return int(re.search(r"(?m)^PROTOCOL = (\d+)", text)[1])
+
+
 def run_agent(host):
     done = host.run("/usr/local/sbin/bcd", "agent")
     return done.returncode, done.stdout
@@ -84,6 +93,7 @@ def upgrade(release, current, tmp_path_factory):
     host = SimulatedHost(str(trees / HOST))
     inventory = simulated(trees, {HOST: VARIABLES})
     seen = SimpleNamespace(host=host, inventory=inventory)
+    seen.is_new_major = read_protocol(current) != read_protocol(release)
     with helper_of(release, host):
         release.play("enroll", inventory)
         release.play("converge", inventory, *AS_ACCOUNT)
@@ -93,8 +103,8 @@ def upgrade(release, current, tmp_path_factory):
             gpus.occupy(1, pid=4243)
         assert run_agent(host)[0] == 0
         seen.before = read_settings(host)
-        seen.refused = current.play("converge", inventory, *AS_ACCOUNT, check=False)
-        seen.after_refusal = read_settings(host)
+        seen.by_old_helper = current.play("converge", inventory, *AS_ACCOUNT, check=False)
+        seen.after_old_helper = read_settings(host)
     seen.early_doctor = current.play("doctor", inventory, *ONLY_REPORT)
 
     current.play("enroll", inventory)
@@ -111,17 +121,22 @@ def upgrade(release, current, tmp_path_factory):
     return seen
 
 
-def test_the_old_helper_is_refused_with_enroll_as_the_fix(upgrade):
-    assert "bettercompute.bcd.enroll" in upgrade.refused.failures()[0]
-    assert upgrade.after_refusal == upgrade.before
+def test_the_old_helper_changes_nothing_and_only_a_new_major_release_refuses_it(upgrade):
+    failures = upgrade.by_old_helper.failures()
+    if upgrade.is_new_major:
+        assert "bettercompute.bcd.enroll" in failures[0]
+    else:
+        assert failures == []
+    assert upgrade.after_old_helper == upgrade.before
 
 
-def test_the_doctor_names_the_old_program_until_enroll_has_run(upgrade):
-    assert "another major release" in json.dumps(upgrade.early_doctor.tasks)
+def test_the_doctor_names_the_program_of_another_major_release_until_enroll_has_run(upgrade):
+    is_named = "another major release" in json.dumps(upgrade.early_doctor.tasks)
+    assert is_named == upgrade.is_new_major
     assert "another major release" not in json.dumps(upgrade.doctor.tasks)
 
 
-def test_only_the_mode_of_an_env_file_with_a_secret_changes(upgrade):
+def test_no_file_changes_except_that_an_env_file_with_a_secret_becomes_private(upgrade):
     assert "TOKEN=secret" in upgrade.host.read(SERVERS_ENV)
     assert upgrade.after == {**upgrade.before, SERVERS_ENV: upgrade.before[SERVERS_ENV].replace("100644", "100640", 1)}
 

@@ -30,7 +30,10 @@ RELEASES = [
     "a961f051",  # 1.5.0
     "2835fbbe",  # 1.6.0
     "e1e82765",  # 1.7.0
+    "cc47f72f",  # 2.0.0
 ]
+BEFORE_2, SINCE_2 = RELEASES[:9], RELEASES[9:]
+SINCE_1_7 = RELEASES[8:]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 TIMEOUT = 1200

@@ -20,7 +20,16 @@ from pathlib import Path
 
 from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
-from tests.bench.measure import Figure, install_release, long_step, medians, progress, report, write_play
+from tests.bench.measure import (
+    Figure,
+    input_of_release,
+    install_release,
+    long_step,
+    medians,
+    progress,
+    report,
+    write_play,
+)
 from tests.compat.versions import RELEASES
 from tests.sim import controller, driver_rollout
 from tests.sim.driver_rollout import GOOD, OLD, Pool, section
@@ -49,17 +58,22 @@ UNATTENDED = {
 
 
 @contextmanager
-def counted_pool(hosts):
+def counted_pool(hosts, is_release=False):
     """Yield a pool whose runs are in the control group `controller`, and the groups. Hosts are in another."""
     progress(f"Setting up {hosts} simulated hosts")
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as folder:
         groups = Groups(Path(folder).name)
         try:
             controller.freeze(folder)
-            pool = Pool(Path(folder), hosts)
+            version = {"ANSIBLE_COLLECTIONS_PATH": install_release(Path(folder, "release"))} if is_release else {}
+
+            class PoolOfVersion(Pool):
+                environment = version  # also for the first converge: a release refuses a newer asked.json
+
+            pool = PoolOfVersion(Path(folder), hosts)
             pool.within = ("sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller")))
             # A stock controller: without the test hook, and with Ansible's own polling interval.
-            pool.environment = {"SIM_GROUPS": " ".join(groups.member_files("host")), "PYTHONPATH": ""}
+            pool.environment = {**version, "SIM_GROUPS": " ".join(groups.member_files("host")), "PYTHONPATH": ""}
             pool.environment["ANSIBLE_CONFIG"] = str(Path(folder, "stock.cfg"))
             Path(folder, "stock.cfg").touch()
             yield pool, groups
@@ -122,10 +136,15 @@ def _against_release(run, scratch, empty):
     """Let the checkout and the newest release each take the same hosts from OLD to GOOD, and from GOOD to OLD."""
     settings = {"checkout": {}, "release": {"ANSIBLE_COLLECTIONS_PATH": install_release(scratch / "release")}}
     goal = COST_OF_1_3[RELEASES[-1]]
-    run(ROLLOUT, OLD, **settings["release"])  # the hosts cache its program
+
+    def roll_out(name, version):
+        with input_of_release((scratch / "trees").iterdir() if name == "release" else ()):
+            return run(ROLLOUT, version, **settings[name])
+
+    roll_out("release", OLD)  # the hosts cache its program
     cpu, lines = Counter(), Counter()
     for name, version in (("release", GOOD), ("checkout", OLD), ("checkout", GOOD), ("release", OLD)):
-        seconds, output = run(ROLLOUT, version, **settings[name])
+        seconds, output = roll_out(name, version)
         cpu[name] += seconds - empty
         lines[name] += len(output)
     return [
@@ -211,10 +230,8 @@ def measure_scale(hosts, budget):
 
 def _play_stories(hosts, budget, is_release):
     """Return the controller's peak memory in tests/sim/driver_rollout.py, and the most hosts out of service at once."""
-    with counted_pool(hosts) as (pool, groups):
+    with counted_pool(hosts, is_release) as (pool, groups):
         pool.environment["ANSIBLE_FORKS"] = str(budget)
-        if is_release:
-            pool.environment["ANSIBLE_COLLECTIONS_PATH"] = install_release(pool.scratch / "release")
         for story in (
             driver_rollout.a_bad_version_stops_at_the_canary_and_goes_back,
             driver_rollout.a_killed_rollout_resumes_within_the_budget,

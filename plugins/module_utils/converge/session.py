@@ -5,8 +5,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import TYPE_CHECKING
 
 from ..engine import host as machine
@@ -15,13 +15,17 @@ from ..engine.lock import host_lock
 from ..engine.predicted_host import PredictedHost
 from ..engine.state_files import StateFiles
 from ..engine.state_format import IMAGE_MARKER
-from ..errors import NotKnownYet, Refused, StepFailed, Unreadable
+from ..errors import NotKnownYet, Refused, RefusedByConfig, StepFailed, Unreadable
 from ..installation import GROUP, HELPER_SOCKET, SOCKET
 from ..system.builder import CHROOT, is_chroot_with_kernel_access
-from ..trust.config import require_managed_host, wants_condition_events
+from ..trust.config import MANAGED_OUTSIDE, manages_units, require_managed_host, wants_condition_events
 
 if TYPE_CHECKING:
     from .node_spec.conditions import ConditionJournal
+    from .options import SectionOptions
+
+OpenHost = AbstractContextManager[tuple[machine.Host, StateFiles]]
+Admit = Callable[[machine.Host], object]  # raises Refused if root's configuration forbids the pass
 
 NO_ROOT = (
     "node-unprivileged: This account is not root, and bcd helper is not running. Set become: true, or enroll the "
@@ -44,20 +48,50 @@ def needs_helper() -> bool:
         raise (StepFailed(NO_MEMBER) if error.denied else error) from None
 
 
-@contextmanager
-def open_host(check_mode: bool, what: str, outside: bool = False) -> Iterator[tuple[machine.Host, StateFiles]]:
-    """Yield the host and its state files for one pass of `what`, such as "host_section".
+def open_host(check_mode: bool, what: str, outside: bool = False) -> OpenHost:
+    """Open the host and its state files for one pass of `what`, such as "gpu_reset", if bcd manages its units.
 
-    With `outside`, the pass also runs on a host that root's configuration excludes from management.
+    With `outside`, the pass runs whatever root's configuration says.
     """
+    return _open(check_mode, what, None if outside else require_managed_host)
+
+
+def open_for_holds(check_mode: bool, what: str) -> OpenHost:
+    """Like `open_host`, also on a host whose units another tool manages. Root's configuration must be usable."""
+    return _open(check_mode, what, manages_units)
+
+
+def open_for_section(check_mode: bool, what: str, options: SectionOptions) -> OpenHost:
+    """Like `open_host`, but admit a section with no unit to apply or remove, as a complete spec of holds has."""
+
+    def admit(host: machine.Host) -> None:
+        if not manages_units(host) and _concerns_units(options, host):
+            raise RefusedByConfig(MANAGED_OUTSIDE)
+
+    return _open(check_mode, what, admit)
+
+
+def _concerns_units(options: SectionOptions, host: machine.Host) -> bool:
+    """Return whether the section names a unit, or the host has one that the section might remove."""
+    from .node_spec.desired import unit_names  # loads the code for signatures
+
+    if options.units or options.wire_units or options.known or unit_names(options):
+        return True
+    records = StateFiles(host)
+    return bool(records.applied() or records.accepted_units())
+
+
+@contextmanager
+def _open(check_mode: bool, what: str, admit: Admit | None) -> Iterator[tuple[machine.Host, StateFiles]]:
     real = machine.open_machine()
     host = CachedHost(real)
     if check_mode:
-        yield _open_predicted(host, outside)
+        yield _open_predicted(host, admit)
         return
     if real.uid() != 0:
         raise StepFailed(NO_ROOT)
-    _refuse_if_excluded(host, outside)
+    if admit:
+        admit(host)
     with host_lock(real, what):
         host.clear()  # another pass may have had the lock
         yield host, StateFiles(StateFileHost(real, host))
@@ -88,16 +122,9 @@ def condition_journal(host: machine.Host, records: StateFiles) -> ConditionJourn
     return ConditionJournal(host, records)
 
 
-def _open_predicted(real: machine.Host, outside: bool) -> tuple[machine.Host, StateFiles]:
-
+def _open_predicted(real: machine.Host, admit: Admit | None) -> tuple[machine.Host, StateFiles]:
     predicted = PredictedHost(real)
-    try:
-        _refuse_if_excluded(predicted, outside)
-    except NotKnownYet:  # this account cannot read root's configuration; a real run checks it
-        pass
+    if admit:
+        with suppress(NotKnownYet):  # this account cannot read root's configuration; a real run checks it
+            admit(predicted)
     return predicted, StateFiles(predicted)
-
-
-def _refuse_if_excluded(host: machine.Host, outside: bool) -> None:
-    if not outside:
-        require_managed_host(host)

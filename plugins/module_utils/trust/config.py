@@ -61,12 +61,17 @@ def config_warnings(host: Host) -> list[str]:
         return []
 
 
-def require_managed_host(host: Host) -> None:
-    """Raise Refused if config.toml forbids bcd to manage this host's units."""
+def manages_units(host: Host) -> bool:
+    """Return whether config.toml lets bcd manage this host's units. Raises Refused if the file is unusable."""
     units = read_host_config(host).get("host", {}).get("units", True)
     if not isinstance(units, bool):
         raise RefusedByConfig(f"{CONFIG}: [host] units must be true or false, not {units!r}.")
-    if not units:
+    return units
+
+
+def require_managed_host(host: Host) -> None:
+    """Raise Refused if config.toml forbids bcd to manage this host's units."""
+    if not manages_units(host):
         raise ManagedOutside(MANAGED_OUTSIDE)
 
 

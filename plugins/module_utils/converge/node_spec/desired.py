@@ -14,7 +14,7 @@ from ...engine.state_files import StateFiles
 from ...engine.unit_names import ORDER
 from ...errors import Refused
 from ...formats.coercion import to_list
-from ...trust.config import is_config_empty, read_pins
+from ...trust.config import MANAGED_OUTSIDE, is_config_empty, manages_units, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
 from ..accepted_input import agent_limit
 from ..exit_status import UsageError
@@ -85,6 +85,11 @@ def accepted_config(host: Host) -> Sections:
 
     A signed spec is only parsed here. The pass that applies it verifies it.
     """
+    sections = _accepted_sections(host)
+    return sections if manages_units(host) else Sections(None, sections.devices, MANAGED_OUTSIDE)
+
+
+def _accepted_sections(host: Host) -> Sections:
     records = StateFiles(host)
     accepted = records.accepted_input()
     section = from_kept(SectionOptions, accepted.get("host", {}))._replace(

@@ -23,7 +23,7 @@ from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions
 from ...converge.repairs import take_report
 from ...converge.result import failed_outcome, with_warnings
-from ...converge.session import needs_helper, open_host
+from ...converge.session import needs_helper, open_for_holds
 from ...converge.writers import writer_of
 from ...engine import host as machine
 from ...engine.host import Host
@@ -31,7 +31,7 @@ from ...engine.state_format import AGENT
 from ...errors import BcdError, Refused, StaleGeneration
 from ...holds.assignment import UNIT as NAME
 from ...holds.cdi_spec import cdi_name
-from ...trust.config import config_warnings, wants_condition_events
+from ...trust.config import config_warnings
 from .features import export_if_configured
 
 NO_ASSIGNMENTS = "assignments is null. Set it to the holds to bind, or with state: absent to release."
@@ -102,10 +102,7 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
             return holds_result_by_helper(options, check_mode)
         if _has_only_guests(options):  # a missing list releases no hold
             options = options._replace(assignments=[], exclusive=False, take_over=False, writer=None)
-        only_acknowledges = options.assignments is None and options.signed_spec is None
-        # A host whose units another tool manages still has health checks, whose events must be able to leave it.
-        outside = only_acknowledges and root and wants_condition_events(machine.open_machine())
-        with open_host(check_mode or not root, "cdi_holds", outside) as (host, records):
+        with open_for_holds(check_mode or not root, "cdi_holds") as (host, records):
             warnings = config_warnings(host)
             finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)
             if root:

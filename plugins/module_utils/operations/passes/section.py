@@ -16,7 +16,7 @@ from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.order import Catalog
 from ...converge.result import with_warnings
 from ...converge.section_report import SectionRun, report
-from ...converge.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
+from ...converge.session import condition_journal, needs_helper, open_for_section, refuse_unbooted_image
 from ...converge.success import describe_unmet, judges_waits
 from ...engine import host as machine
 from ...engine.host import Host
@@ -61,7 +61,7 @@ def run_section(
             from ..helper_client.client import section_by_helper
 
             return section_by_helper(options, check_mode, plans)
-        with open_host(predicted, "host_plan" if plans else "host_section") as (host, records):
+        with open_for_section(predicted, "host_plan" if plans else "host_section", options) as (host, records):
             if predicted and options.planned_releases:
                 _predict_releases(options.planned_releases, host, records)
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)

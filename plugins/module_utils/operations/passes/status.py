@@ -35,7 +35,6 @@ from ...nvidia.vfio import taken_gpus
 from ...system.maintenance.rollout_status import state_with_rollout
 from ...tenants.account import read_tenants
 from ...tenants.origins import Origins
-from ...trust.config import ManagedOutside, require_managed_host
 from ...units.fabric_manager.mismatch import mismatch_warnings
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
@@ -156,18 +155,12 @@ def _plan_sections(host: Host) -> dict[str, Any]:
     try:
         for name in ("applied", "asked"):  # StateFiles would treat an unreadable file as missing
             host.read(f"{STATE}/{name}.json")
-        require_managed_host(host)
         applied = accepted_config(host)
     except NotKnownYet:
         return status
     except BcdError as error:
         state = "failed" if isinstance(error, Refused) else UNKNOWN
-        return {
-            **status,
-            "state": UNMANAGED if isinstance(error, ManagedOutside) else state,
-            "kept": error.message,
-            "units": [],
-        }
+        return {**status, "state": state, "kept": error.message, "units": []}
     status.update(kept=applied.why, units=[])
     if applied.host is not None:
         status.update(_plan_host(applied.host))

@@ -149,7 +149,7 @@ options:
         type: dict
   host_units:
     description:
-      - Whether units may be applied to the host. If V(false), every unit is refused.
+      - Whether units may be applied to the host. If V(false), every unit is refused, but holds still work.
       - Stored as C(units) under C([host]). Units are allowed if the key is not set.
     type: bool
   command_roots:

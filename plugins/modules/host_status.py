@@ -41,7 +41,8 @@ state:
   description:
     - The worst of the states of the units, the holds and RV(rollout), V(converged), V(progressing) or V(failed).
       V(unknown) if it cannot be determined.
-    - V(unmanaged) if the host has no stored configuration or bcd is disabled on it. RV(kept) gives the reason.
+    - V(unmanaged) if the host has no stored configuration, or only units that its C(config.toml) disables. RV(kept)
+      gives the reason.
   returned: always
   type: str
   sample: progressing

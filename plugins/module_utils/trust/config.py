@@ -48,10 +48,6 @@ TABLE_OF = {
 }
 
 
-class ManagedOutside(RefusedByConfig):
-    """config.toml leaves the host's units to another tool."""
-
-
 def config_warnings(host: Host) -> list[str]:
     """Return warnings about ignored keys. A file that cannot be read has none: the run reports that itself."""
     try:
@@ -72,7 +68,7 @@ def manages_units(host: Host) -> bool:
 def require_managed_host(host: Host) -> None:
     """Raise Refused if config.toml forbids bcd to manage this host's units."""
     if not manages_units(host):
-        raise ManagedOutside(MANAGED_OUTSIDE)
+        raise RefusedByConfig(MANAGED_OUTSIDE)
 
 
 def wants_condition_events(host: Host) -> bool:

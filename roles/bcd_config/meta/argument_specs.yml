@@ -131,7 +131,7 @@ argument_specs:
                 and each value is V(ignore), V(reset), V(reboot) or V(replace).
             type: dict
       bcd_config_host_units:
-        description: Whether units may be applied to the host. If V(false), every unit is refused.
+        description: Whether units may be applied to the host. If V(false), every unit is refused, but no hold.
         type: bool
       bcd_config_command_roots:
         description:

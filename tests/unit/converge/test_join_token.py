@@ -116,7 +116,8 @@ def test_a_refused_request_keeps_the_token(host: KubeHost, why: str, is_member: 
         CONFIG, ControlPlane().config() + config if why == "nothing is signed" else "[host]\nunits = false\n" + config
     )
     calls = list(host.calls)
-    for sent in (*forms(host).values(), {**JOIN, "settings": None}, {**SECTION, "units": {}}):
+    removal = {**SECTION, "units": {} if why == "nothing is signed" else {"k8s-join": "absent"}}
+    for sent in (*forms(host).values(), {**JOIN, "settings": None}, removal):
         assert "msg" in ask(sent)
     assert host.text(FILE) == f"{TOKEN}\n"
     assert host.calls == calls

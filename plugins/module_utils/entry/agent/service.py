@@ -23,7 +23,7 @@ from ...converge.node_spec.desired import accepted_config
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.repairs import AGENT, Repair, record_pass
 from ...converge.result import as_valid_utf8, render_unit
-from ...converge.session import open_host
+from ...converge.session import open_for_holds
 from ...converge.summary import describe_removals
 from ...engine import host
 from ...engine.codes import WaitReason
@@ -41,7 +41,7 @@ from ...operations.metrics.export import export_metrics
 from ...operations.passes.section import converge_section
 from ...operations.reset.plan import NAME as RESET
 from ...operations.reset.restore import finish_reset
-from ...trust.config import ManagedOutside, config_warnings
+from ...trust.config import config_warnings, manages_units
 from ..console import write_stream
 from .limits import limited_units, maintenance_reason
 
@@ -76,7 +76,7 @@ def run(log: Logger | None = None) -> int:
     """
     emit = log_line if log is None else log
     try:
-        with _IgnoreSigterm(), open_host(False, "bcd agent") as (host, records):
+        with _IgnoreSigterm(), open_for_holds(False, "bcd agent") as (host, records):
             if host.exists(IMAGE_MARKER):  # the pass would write the builder's hardware into the image
                 emit(f"Skipped until the next boot, after a run with target: image. To resume, remove {IMAGE_MARKER}.")
                 return CONVERGED
@@ -86,8 +86,6 @@ def run(log: Logger | None = None) -> int:
         return CONVERGED
     except (Refused, StepFailed) as error:
         emit(error.message)
-        if isinstance(error, ManagedOutside):
-            return CONVERGED
         _export(Pass(HOST, error=error), None, emit)
         return _error_outcome(error).status
 
@@ -97,7 +95,7 @@ def reapply_devices(what: str, log: Logger) -> None:
 
     agent.json is left alone, because a host without the agent would report its outcome forever.
     """
-    with open_host(False, what) as (host, records):
+    with open_for_holds(False, what) as (host, records):
         config = accepted_config(host)
         if config.devices is None:
             raise StepFailed("This host has no accepted assignments to reapply. Converge it to complete the release.")
@@ -116,7 +114,8 @@ class _IgnoreSigterm:
 
 def reapply(host: host.Host, records: StateFiles, log: Logger) -> int:
     """Finish an interrupted GPU reset, reapply the sections and check the health. Return the exit status."""
-    _finish_interrupted_reset(host, records, log)
+    if manages_units(host):
+        _finish_interrupted_reset(host, records, log)
     status = _reapply_sections(host, records, log)
     _check_health(host, records, log)
     if host.exists(HEALTH_RECORD):

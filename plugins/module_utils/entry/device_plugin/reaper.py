@@ -26,7 +26,7 @@ from ...system.kubernetes.kubelet import find_kubelet, override_hint
 from ...system.kubernetes.model import Joined
 from ...system.kubernetes.node import Pod
 from ...tenants.pods import is_node_cordoned
-from ...trust.config import require_managed_host
+from ...trust.config import manages_units
 
 # Seconds from a release to its first eviction. The kubelet updates its Node every 10 seconds, and until then the
 # scheduler would send each replacement pod here, to fail on admission.
@@ -56,7 +56,7 @@ class Reaper:
         if not releases:
             return []
         host = CachedHost(self._host)
-        require_managed_host(host)
+        manages_units(host)  # raises Refused for an unusable config.toml, under which no release could complete
         messages = []
         free = []
         for release in releases:

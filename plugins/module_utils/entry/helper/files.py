@@ -14,7 +14,7 @@ from typing import Any
 from ...converge import join_token
 from ...converge.node_spec.gate import verify_spec
 from ...converge.result import render
-from ...converge.session import open_host
+from ...converge.session import open_for_holds
 from ...engine import host as machine
 from ...engine.host import Host, fix_hint
 from ...engine.reconcile import Goal, converge
@@ -42,7 +42,7 @@ def file_result(request: FileRequest) -> dict[str, Any]:
     if request.id is None:
         return _stage_token(request.content)
 
-    with open_host(False, "file.write") as (host, _records):
+    with open_for_holds(False, "file.write") as (host, _records):
         _refuse_if_signing_required(host, "Writing a hold's files directly")
         _refuse_if_managed_hold(host, request.id)
         path, error = _path_and_problem(host, request.kind, request.id, request.content)
@@ -60,7 +60,7 @@ def slice_result(request: SliceRequest) -> dict[str, Any]:
 
     match = NAME.fullmatch(request.slice)
     allocation = match.group(1) if match else ""
-    with open_host(False, "slice.apply" if request.limits is not None else "slice.remove") as (host, records):
+    with open_for_holds(False, "slice.apply" if request.limits is not None else "slice.remove") as (host, records):
         _refuse_if_signing_required(host, "Changing a slice directly")
         _refuse_if_managed_hold(host, allocation)
         if request.limits is not None:

@@ -744,13 +744,13 @@ def test_an_unwritable_record_does_not_stop_the_pass(shelf: Shelf, monkeypatch: 
 # -- the subcommand
 
 
-def test_the_agent_skips_an_excluded_host(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_agent_skips_the_units_of_an_excluded_host(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:
     host = FakeHost({ASKED: state_format.render({"units": {"sysctl": X}}), CONFIG: "[host]\nunits = false\n"})
     inside(monkeypatch, host)
     said: list[str] = []
     assert agent.run(said.append) == 0
-    assert said == [MANAGED_OUTSIDE]
-    assert host.calls == []
+    assert said == [f"Nothing to do. {MANAGED_OUTSIDE}"]
+    assert host.text("/etc/sysctl") is None
 
 
 def test_an_untrusted_configuration_fails_the_agent(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:

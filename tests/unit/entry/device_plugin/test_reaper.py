@@ -181,3 +181,14 @@ def test_unsigned_assignments_are_not_reapplied_once_a_signer_is_pinned(worker):
         assert worker.reaper.reap() == []
         worker.host.now += RECHECK
     assert not worker.is_released()
+
+
+def test_a_host_without_units_completes_a_release(worker):
+    worker.host.put(CONFIG, "[host]\nunits = false\n")
+    worker.hold("kept")
+    worker.reaper.reap()
+    assert len(worker.evictions) == 1
+
+    worker.run("kept")
+    worker.reaper.reap()
+    assert "devices CONVERGED" in worker.log

@@ -161,8 +161,7 @@ def test_an_externally_managed_host_is_left_alone(host: FakeHost, settings: Any)
     host.put(DROP_IN, "vm.swappiness = 10\n")
     host.put(CONFIG, "[host]\nunits = false\n")
     assert ask(UNIT, settings=settings)["msg"] == OUTSIDE
-    assert ask(SECTION, units={})["msg"] == OUTSIDE
-    assert ask(DEVICES, assignments=[], exclusive=True)["msg"] == OUTSIDE
+    assert ask(SECTION, units={"sysctl": settings or "absent"})["msg"] == OUTSIDE
     assert ask({"op": "file.write", "kind": "k8s-token", "id": None, "content": None})["msg"] == OUTSIDE
     assert untouched(host)
 

@@ -45,7 +45,7 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     if not (driver and current and distribution(host).is_known):
         return record, ""
     library = library_version(host) or ""
-    if not changes_driver(record, host) and INSTALL_FOLLOW_UP not in records.history(NVIDIA_DRIVER).follow_ups:
+    if not _has_touched_driver(record, host, records):
         return record, ""
     record = record._replace(packager=record.packager or read_packager(host, driver["version"]))
     earlier = record.accepted["units"].get(NVIDIA_DRIVER, {})
@@ -63,12 +63,23 @@ def choose_driver(record: Record, host: Host, records: StateFiles, *, is_signed:
     if choice is None and record.packager and earlier.get("repository"):
         gap = f"The package index lacks driver {driver['version']}"
         return record, f"{gap}, so a rollback uses the earlier repository, which may change the packager."
-    note = describe_choice(record, choice)
-    if choice and choice.version != driver["version"]:
-        record = record._replace(substitute=choice.version)
-    elif choice and choice.version == library:  # if its packager has dropped it, there is nothing to go back to
-        record = record._replace(packager=record.packager and choice.set.packager)
-    return record, note
+    return _with_choice(record, choice, driver["version"], library), describe_choice(record, choice)
+
+
+def _has_touched_driver(record: Record, host: Host, records: StateFiles) -> bool:
+    """Return whether a rollback has another driver to replace, or an unfinished installation."""
+    return changes_driver(record, host) or INSTALL_FOLLOW_UP in records.history(NVIDIA_DRIVER).follow_ups
+
+
+def _with_choice(record: Record, choice: Choice | None, wanted: str, installed: str) -> Record:
+    """Return the record with the version or the packager that the repositories offer in place of the earlier one."""
+    if choice is None:
+        return record
+    if choice.version != wanted:
+        return record._replace(substitute=choice.version)
+    if choice.version == installed:  # if its packager has dropped it, there is nothing to go back to
+        return record._replace(packager=record.packager and choice.set.packager)
+    return record
 
 
 def _is_unpacking_nvidias(host: Host, version: str) -> bool:

@@ -232,6 +232,11 @@ def _forecast(settings: Settings, observed: State, history: History) -> DriverUp
     if failures := [step.text for step in plan.steps if step.kind == "fail"]:
         is_locked = foreign_locks(packages, history, dict.fromkeys(driver, ""))
         return _omitted(SITE if is_locked else CONFLICT, StepFailed(failures[0]))
+    return _possible_update(plan, settings, observed, history)
+
+
+def _possible_update(plan: Plan, settings: Settings, observed: State, history: History) -> DriverUpdate:
+    """Return the update that the plan makes, with a newer driver that the settings or the site keep back."""
     newer = _newer_than_allowed(settings, observed, history)
     kept = _kept_by_version(settings.version, newer) if settings.version else _kept_by_site(observed.site, newer)
     return DriverUpdate(

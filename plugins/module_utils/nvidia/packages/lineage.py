@@ -119,10 +119,15 @@ def continuing_sets(
         sets.insert(len(sets) if is_headless else 0, compute)
     if is_full:
         sets = [_with_full_metapackage(package_set) for package_set in sets]
-    has_signed = any(re.match(rf"{SIGNED_MODULES}\d", name) for name in versions)
-    prebuilt = (has_signed or signed) and "nvidia-dkms" not in stems
+    prebuilt = _prefers_prebuilt(versions, signed=signed)
     sets.sort(key=lambda it: (it.packager != packager, it.packager == NVIDIA, it.desktop, it.prebuilt != prebuilt))
     return tuple(sets)
+
+
+def _prefers_prebuilt(installed: Collection[str], *, signed: bool) -> bool:
+    """Return whether an Ubuntu host has or needs signed modules, and does not build its driver with DKMS."""
+    has_signed = any(re.match(rf"{SIGNED_MODULES}\d", name) for name in installed)
+    return (has_signed or signed) and "nvidia-dkms" not in map(stem_of, installed)
 
 
 def _with_full_metapackage(package_set: PackageSet) -> PackageSet:

@@ -154,11 +154,7 @@ def _continue_installation(
             fix = f"Set repository, or set version to {choice.version} instead of branch to accept that."
             not_offered(builder, action, f"{gap} {fix}", refreshed)
             return None
-    if (old == ALMALINUX or target.packagers) and not choice.set.prebuilt:
-        conflicts = (*choice.set.conflicts, ALMALINUX_METAPACKAGE, ALMALINUX_MODULE)  # dnf may remove them in turn
-        choice = choice._replace(set=choice.set._replace(conflicts=conflicts))
-    if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
-        choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them
+    choice = _beside_almalinux(choice, old, target, history)
     choice = _in_sites_stream(choice, packages, history)
     is_open = target.flavour == OPEN
     choice, lost = with_successors(choice, is_open, packages, installation.library, installation.companions, history)
@@ -176,6 +172,16 @@ def _continue_installation(
     if changes_packager and target.packagers and NVIDIA not in target.packagers:
         return choice  # without NVIDIA's pin, which would make apt return to its packages
     return with_pin(choice, bool(target.version), packages, history)
+
+
+def _beside_almalinux(choice: Choice, old_packager: str, target: Target, history: History) -> Choice:
+    """Adjust a choice that may replace AlmaLinux's own driver, or that is that driver."""
+    if (old_packager == ALMALINUX or target.packagers) and not choice.set.prebuilt:
+        conflicts = (*choice.set.conflicts, ALMALINUX_METAPACKAGE, ALMALINUX_MODULE)  # dnf may remove them in turn
+        choice = choice._replace(set=choice.set._replace(conflicts=conflicts))
+    if choice.set.packager == ALMALINUX and choice.set.stream and not has_streams(history, DNF_MODULE):
+        choice = choice._replace(set=choice.set._replace(stream="", hold=True))  # only NVIDIA's repository has them
+    return choice
 
 
 def _in_sites_stream(choice: Choice, packages: Packages, history: History) -> Choice:

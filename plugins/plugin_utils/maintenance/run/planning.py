@@ -173,17 +173,28 @@ def _members(
         member = history.applied_to(entry, is_dry=is_dry)
         if entry.is_cordoned_for_window and len(nodes) == 1:  # its pods have nowhere else to run
             member = member._replace(unfinished_work=member.unfinished_work._replace(needs_release=True))
-        if DrainOptions(entry.options).keep_draining:
-            member = member._replace(drain_ended_at=notes.of(member.host).drain_ended_at)
-        claimed_at = notes.of(member.host).claimed_at
-        if has_patch and claimed_at and member.is_sick and not member.unavailable:
-            member = member._replace(claims_place=now < claimed_at + CLAIM_SECONDS)
-        awaits_reboot = member.blocker and member.blocker.code == AWAITS_REBOOT
-        if is_dry and member.effect is Effect.WAIT and not awaits_reboot:  # it shows what the window will bring
-            member = member._replace(blocker=None)
-        members.append(member)
+        member = _with_notes(member, entry, notes, now, has_patch=has_patch)
+        members.append(_as_previewed(member) if is_dry else member)
     members = judge_unreachable(members, notes.hosts, playbook)
     return end_long_drains(protect_control_nodes(members, notes.hosts, playbook), playbook, now)
+
+
+def _with_notes(member: Member, entry: Entry, notes: PoolNotes, now: float, *, has_patch: bool) -> Member:
+    """Add from the pool's notes when the host's drain has ended, and whether a sick host claims the next place."""
+    if DrainOptions(entry.options).keep_draining:
+        member = member._replace(drain_ended_at=notes.of(member.host).drain_ended_at)
+    claimed_at = notes.of(member.host).claimed_at
+    if has_patch and claimed_at and member.is_sick and not member.unavailable:
+        member = member._replace(claims_place=now < claimed_at + CLAIM_SECONDS)
+    return member
+
+
+def _as_previewed(member: Member) -> Member:
+    """Return the host without a wait, except for a reboot, because a dry run shows what the window will bring."""
+    awaits_reboot = member.blocker and member.blocker.code == AWAITS_REBOOT
+    if member.effect is Effect.WAIT and not awaits_reboot:
+        return member._replace(blocker=None)
+    return member
 
 
 def _left_to_other_run(member: Member, blocker: Blocker) -> Member:

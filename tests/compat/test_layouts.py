@@ -59,9 +59,6 @@ PROJECTS = {
         {**STAGING, "production.yml": OTHER_YAML, "group_vars/all.yml": OTHER_UNITS + WINDOW},
     ),
     "health beside the role": Project(f"-i inventories/prod {BCD}.health", BESIDE_SITE, converges=False),
-    "the role, then verify": Project(
-        "-i inventories/prod site.yml", {**BESIDE_SITE, "site.yml": ROLE + imported("verify")}
-    ),
     "the role, and imports that are not selected": Project(
         "-i inventories/prod site.yml --skip-tags rollout",
         {
@@ -82,17 +79,6 @@ PROJECTS = {
     "the AWX project, with an inventory elsewhere": Project(
         "-i staging/hosts.yml converge.yml", STAGING, template="docs/awx-project"
     ),
-    "Ansible's sample layout": Project(
-        "-i staging site.yml",
-        {
-            "production": OTHER_INI,
-            "staging": INI,
-            "group_vars/gpus.yml": OTHER_UNITS,
-            f"host_vars/{HOST}.yml": UNITS,
-            "site.yml": "- import_playbook: gpus.yml",
-            "gpus.yml": imported("converge"),
-        },
-    ),
     "Ansible's alternative layout, with a vault": Project(
         "site.yml",
         {
@@ -108,6 +94,20 @@ PROJECTS = {
     ),
 }
 VARIANTS = {
+    "Ansible's sample layout": Project(
+        "-i staging site.yml",
+        {
+            "production": OTHER_INI,
+            "staging": INI,
+            "group_vars/gpus.yml": OTHER_UNITS,
+            f"host_vars/{HOST}.yml": UNITS,
+            "site.yml": "- import_playbook: gpus.yml",
+            "gpus.yml": imported("converge"),
+        },
+    ),
+    "the role, then verify": Project(
+        "-i inventories/prod site.yml", {**BESIDE_SITE, "site.yml": ROLE + imported("verify")}
+    ),
     "reboot beside the role": Project(f"-i inventories/prod {BCD}.reboot", BESIDE_SITE, converges=False),
     "reboot, with a second inventory": Project(
         f"-i staging/hosts.yml {BCD}.reboot",

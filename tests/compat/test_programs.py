@@ -95,6 +95,7 @@ def test_a_hold_in_the_inventory_is_bound_and_released(project):
     assert not spec.exists()
 
 
+@pytest.mark.matrix  # in CI, test_writers.py has an override and modules
 def test_an_inventory_with_an_override_and_a_module_run_unchanged(project):
     [host] = project.simulate("sandbox")
     project.save("inventory.yml", "host_vars/sandbox-01.yml", "modules.yml")

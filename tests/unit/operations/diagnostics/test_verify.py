@@ -14,6 +14,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lock
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer, File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.nvlink import Links, parse_links
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify import run
 from tests.gpu import cuda
@@ -209,6 +210,20 @@ def test_counts_are_compared(host):
     assert "nvidia-smi lists 2. Missing: 0000:f1:00.0 (driver: nouveau)" in verify(host)["summary"]
     host.machine.cards[1].cuda = "100"
     assert "CUDA found 1 of the 2" in verify(host)["summary"]
+
+
+def test_gpus_whose_users_cannot_be_read_fail_without_counting_as_lost_to_cuda(host):
+    def denied(path):
+        raise Unreadable(f"Cannot read {path}: Permission denied.", denied=True)
+
+    host.files["/proc/1/comm"] = File("init\n")
+    host.links_in = denied
+    result = verify(host)
+    assert statuses(result) == ["failed", "failed"]
+    assert exercised(host) == []
+    assert result["counts"]["not_tested"] == 2
+    assert "Cannot read /proc/1/fd" in result["summary"]
+    assert "CUDA found" not in result["summary"]
 
 
 def test_hosts_without_gpus_for_the_driver():

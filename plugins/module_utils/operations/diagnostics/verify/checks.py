@@ -72,7 +72,8 @@ def count_gpus(bus: Bus, devices: tuple[Device, ...], expected: int | None) -> C
     """Count the GPUs. CUDA has found a GPU if it has found one of its devices."""
     listed = {device.gpu.uuid for device in devices if device.gpu.index >= 0}
     found = {device.gpu.uuid for device in devices if device.found}
-    tested = {device.gpu.uuid for device in devices if device.status != NOT_TESTED}
+    # A device without an index failed before its test, because it or its users could not be read.
+    tested = {device.gpu.uuid for device in devices if device.index and device.status != NOT_TESTED}
     withheld = len(bus.passed_through) + len(bus.excluded) + len(bus.console)
     return Counts(
         expected, len(bus.available) + withheld, withheld, len(listed), len(found), len(listed - found - tested)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Unreadable
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.gpu_sharing import unit as gpu_sharing
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout import unit as mig_layout
@@ -75,6 +76,20 @@ def test_a_job_survives_when_it_is_neither_listed_nor_readable_in_proc(change):
 
     host.names = denied
     assert_left_alone(host, converge_unit(unit, host, after))
+
+
+def test_unreadable_processes_are_no_reason_to_remove_containers():
+    def denied(path):
+        raise Unreadable(f"Cannot read {path}: Permission denied.", denied=True)
+
+    host = gpu_host(Machine.from_products(["H200-141GB"]))
+    host.files["/proc/1/comm"] = File("init\n")
+    link = host.link
+    host.link = lambda path: denied(path) if path.startswith("/proc/1/") else link(path)
+    host.links_in = denied
+    [wait] = converge_unit(mig_layout.UNIT, host, {"layout": "all-1g.18gb"}).pending
+    assert "the containers that have GPUs cannot be determined" in wait.message
+    assert "docker rm" not in wait.message
 
 
 def test_an_idle_mps_daemon_is_removed_without_nvidia_smi():

@@ -39,7 +39,8 @@ def describe_losses(observed_gpu: ObservedGpu, users: tuple[Tenant, ...], layout
             f"On GPU {gpu.index}, {format_layout(layout)} fits only after destroying GPU instance(s) {ids}."
         )
     enters_mig_mode = layout.kind != MIG_OFF and not mig.on
-    if enters_mig_mode and any(user.kind is Kind.GPU_CONTAINER and not user.pod for user in users):
+    containers = [user for user in users if user.kind is Kind.GPU_CONTAINER and not user.unreadable]
+    if enters_mig_mode and any(not container.pod for container in containers):
         sentences.append(RECREATE)
     return sentences
 

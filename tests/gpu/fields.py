@@ -69,6 +69,11 @@ def fabric(card: Card) -> tuple[str, str]:
     return card.fabric or "N/A", "Success" if card.fabric == "Completed" else "N/A"
 
 
+def _labelled(machine: Machine, label: str, value: str) -> str:
+    """Branches 535 to 555 label a fabric value, and 580 does not. Those between are not recorded."""
+    return f"{label:<7}{value}" if machine.branch < 580 else value
+
+
 FIELDS = {
     "index": Field(lambda machine, card: machine.cards.index(card), is_static=True),
     "uuid": Field(lambda _, card: card.uuid, is_static=True),
@@ -94,8 +99,12 @@ FIELDS = {
     "mig.mode.pending": Field(
         lambda machine, card: _mode(card.mig_pending, _has_mig(machine, card)), "nvmlDeviceGetMigMode"
     ),
-    "fabric.state": Field(lambda _, card: f"state  {fabric(card)[0]}", "nvmlDeviceGetGpuFabricInfo", since=535),
-    "fabric.status": Field(lambda _, card: f"status {fabric(card)[1]}", "nvmlDeviceGetGpuFabricInfo", since=535),
+    "fabric.state": Field(
+        lambda machine, card: _labelled(machine, "state", fabric(card)[0]), "nvmlDeviceGetGpuFabricInfo", since=535
+    ),
+    "fabric.status": Field(
+        lambda machine, card: _labelled(machine, "status", fabric(card)[1]), "nvmlDeviceGetGpuFabricInfo", since=535
+    ),
 }
 
 

@@ -34,7 +34,8 @@ def gi_profiles(rows: list[tuple[int, Card, GpuProfile]], branch: int) -> str:
     ]
     lines = []
     for index, card, one in rows:
-        free = placement.remaining(card, one) if card.mig else 0
+        # With MIG off, a real GPU under 580 has every instance free. The mock library of older branches has none.
+        free = placement.remaining(card, one) if card.mig or branch >= 580 else 0
         sm, ce, dec, enc, jpeg, ofa = one.engines
         first = (
             f"|{index:>4}  MIG {one.name:<{10 + more}}{one.id:>3}{free:>6}/{one.most:<9}"

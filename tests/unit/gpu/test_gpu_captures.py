@@ -141,6 +141,29 @@ def test_rtx_pro_6000_has_twelve_units_and_wide_tables() -> None:
     assert "\n".join(compared(machine, commands[:4])) == ""
 
 
+def recorded_h200() -> Machine:
+    """The H200 of the 580 sessions."""
+    machine = Machine.from_products(["H200-141GB"], "580.178.04")
+    machine.cards[0].uuid = "GPU-02000200-0000-4000-8000-000000000000"
+    machine.cards[0].pci = "00000000:00:06.0"
+    return machine
+
+
+def test_an_idle_h200_answers_as_the_hardware_did() -> None:
+    # The simulated GPU always draws its power limit.
+    commands = tuple(
+        one._replace(text=re.sub(r"\b81\.\d\d\b", "700.00", one.text)) for one in session("real_h200_580_idle")
+    )
+    assert len(commands) > 15
+    assert "\n".join(compared(recorded_h200(), commands)) == ""
+
+
+def test_a_busy_h200_lists_its_process_as_the_hardware_did() -> None:
+    machine = recorded_h200()
+    machine.occupy(0, pid=1744, name="/usr/bin/python3")
+    assert "\n".join(compared(machine, session("real_h200_580_busy"))) == ""
+
+
 def test_a_mode_change_without_persistence_warns() -> None:
     machine = Machine.from_products(["RTX-PRO-6000-Blackwell"], "580.95.05")
     last = session("real_mig_session_rtxpro6000")[-1]

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Health fields in the recorded report of a real A100, as it is and with one value changed."""
+"""Health fields in the recorded reports of a real A100 and H200, as they are and with one value changed."""
 
 from __future__ import annotations
 
@@ -16,10 +16,13 @@ from tests.tools.paths import TOP
 
 REPORT = (TOP / "tests/captures/real_smi_qx_a100_570.148.08.xml").read_text(encoding="utf-8")
 ADDRESS = "00000000:0A:00.0"
+H200_REPORT = (TOP / "tests/captures/real_smi_qx_h200_580.178.04.xml").read_text(encoding="utf-8")
+H200_ADDRESS = "00000000:00:06.0"
 
 
-def test_the_recorded_gpu_is_healthy():
+def test_the_recorded_gpus_are_healthy():
     assert parse_report(REPORT) == {ADDRESS: {}}
+    assert parse_report(H200_REPORT) == {H200_ADDRESS: {}}
 
 
 @pytest.mark.parametrize(
@@ -63,8 +66,8 @@ def test_a_cut_report_is_an_error():
 )
 def test_the_repair_flags_of_driver_580(flag, code):
     def codes(value):
-        gpu = f'<gpu id="00000000:17:00.0"><ecc_errors><{flag}>{value}</{flag}></ecc_errors></gpu>'
-        return list(parse_report(f"<nvidia_smi_log>{gpu}</nvidia_smi_log>")["00000000:17:00.0"])
+        text = H200_REPORT.replace(f"<{flag}>No<", f"<{flag}>{value}<")
+        return list(parse_report(text)[H200_ADDRESS])
 
     assert codes("Yes") == [code]
     assert codes("No") == []

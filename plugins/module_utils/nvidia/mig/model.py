@@ -35,7 +35,7 @@ class ComputeInstance(NamedTuple):
 
 
 class OfferedProfile(NamedTuple):
-    """One row of `nvidia-smi mig -lgip`. `free` is 0 while MIG mode is off."""
+    """One row of `nvidia-smi mig -lgip`. `free` means nothing while MIG mode is off."""
 
     id: int
     profile: Profile

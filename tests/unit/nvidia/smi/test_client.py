@@ -682,7 +682,7 @@ def test_every_recorded_output_parses_or_raises_its_error(name: str) -> None:
             assert said in fault.message.replace("\\", "") or recorded.fail == "init=18", recorded.line
             assert isinstance(fault, Unreadable) == ("Insufficient Permissions" in recorded.text), recorded.line
         if fault is None and not set(CHANGES) & set(recorded.argv):
-            assert {"-L", "mig"} & set(recorded.argv) or "--query" in recorded.line, (
+            assert {"-L", "mig", "nvlink"} & set(recorded.argv) or "--query" in recorded.line, (
                 f"{recorded.line} is read by no one"
             )
 

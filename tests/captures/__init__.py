@@ -14,8 +14,8 @@ values are made up. `real_*` has the form of what real hardware printed, with ot
 where FAIL names the NVML call that was made to answer that code. Where no exit status was recorded, there is none.
 `kubernetes/kubeadm136_*` is kubeadm 1.36 against a real control plane, both its outputs in one as a terminal shows
 them; but for the first of them, a failed verification of the system was to be ignored.
-`*h200*` is from one H200 under driver 580.178.04, with MIG and NVLink off, in a virtual machine. Its UUID and serial
-numbers are replaced, and so is the path of its process.
+`*h200*` is from one H200 under driver 580.178.04, with MIG and NVLink off, in a virtual machine. Its UUID, serial
+numbers and the host's names and paths are replaced, and the capture of the host omits the kernel's threads.
 `derived_*` is put together by hand from what hardware shows elsewhere: an illustration.
 """
 

@@ -19,7 +19,8 @@ description:
     A Kubernetes hold does not count while bcd has cordoned the Node.
   - Requires root, and does not use the helper. Changes no configuration, but holds the host's lock while it runs.
 notes:
-  - This module has been tested against a stand-in for C(libcuda) and DCGM, and has not run on a physical GPU.
+  - The CUDA test has passed on one physical GPU, an H200 without MIG. The rest of this module has been tested against
+    stand-ins for C(libcuda) and DCGM.
   - Also not tested are the devices of pods and Slurm jobs, the other MIG devices of a used GPU instance, GPUs whose
     compute mode admits no further process, and all GPUs of bcd's MPS daemon while one of them is in use.
   - An inactive NVLink fails a host with NVSwitches, and is a warning elsewhere, where a link may have no bridge. GPUs

@@ -15,14 +15,13 @@ import tempfile
 import time
 from pathlib import Path
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.one_unit import (
-    SingleUnitRequest,
-    reconcile_single_unit,
-)
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.all_units import reconcile_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions, SingleUnitRequest
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.policy import unit_policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds as hold_passes
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import to_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.bench import holds
 from tests.bench.bench_host import BenchHost, Work
@@ -39,7 +38,7 @@ def add_sysctls(host, numbers):
         host.put(f"/proc/sys/net/ipv4/conf/eth{number}/arp_announce", "0\n")
     request = SingleUnitRequest(settings={f"net.ipv4.conf.eth{number}.arp_announce": "2" for number in numbers})
     cached = CachedHost(host)
-    reconcile_single_unit("sysctl", registry.unit, request, cached, StateFiles(cached))
+    reconcile_section(to_section("sysctl", request), unit_policy(request), registry.unit, cached, StateFiles(cached))
     assert host.read(f"/proc/sys/net/ipv4/conf/eth{numbers[-1]}/arp_announce").strip() == "2"
 
 

@@ -1,36 +1,32 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The last accepted input, which root keeps in ``asked.json`` so that the agent can apply it again.
+"""Every change to asked.json (engine/asked.py), the input that root keeps so that the agent can apply it again.
 
-The file has `units` (wire settings by unit), `host` and `devices` (the options beside them), `limits` (the
-max_disruption of single units) and `newest` (the newest accepted generation, where `host` or `devices` has another).
-root_lists.py keeps its `listed` and `own`, numbering.py its `numbering`, writers.py its `writers`,
-generations.py its `newest_units`, and spec_record.py its `from_spec`.
-
-A unit's new settings are written once they are planned without a refusal and before the first step, together with the
-limit and generation that they came with. Everything else is written at the end of a run in which nothing was refused.
+A unit's new settings are saved once they are planned without a refusal and before the first step, together with the
+limit and generation that they came with. Everything else is saved at the end of a run in which nothing was refused.
 So a refused or killed run never lifts the agent's limit for settings that it did not replace.
+
+A task's changes reach the file only when the task has ended: until then, `StateFiles.if_killed` takes them out.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
 
+from ..engine.asked import Asked, Claims, KeptHolds, KeptSection, Settings, SpecEntry, Writer, to_kept
 from ..engine.codes import DISRUPTIONS
 from ..engine.outcome import Outcome
 from ..engine.plan import Hook, Plan, Unit
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import K8S_JOIN
 from ..errors import BcdError, Refused
-from .option_records import kept_part
-from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
+from .options import ANY_DISRUPTION, Limit, SectionOptions
+from .policy import Policy
 from .summary import UnitRequest
 
-if TYPE_CHECKING:
-    from ..holds.aliases import Selections
+Edit = Callable[[Asked], Asked]
 
 
 def is_refused(outcome: Outcome) -> bool:
@@ -50,124 +46,169 @@ def is_left_to_rollout(request: UnitRequest, outcome: Outcome, records: StateFil
 
 def is_stricter(limit: str, other: str) -> bool:
     """Return whether one max_disruption allows less than another."""
-    return DISRUPTIONS.index(limit) < DISRUPTIONS.index(other)
+    return other in DISRUPTIONS and DISRUPTIONS.index(limit) < DISRUPTIONS.index(other)
 
 
-def agent_limit(asked: Mapping[str, Any]) -> Limit:
-    """Return the lowest remembered max_disruption. An unknown value allows nothing."""
-    limits = [asked.get("host", {}).get("max_disruption"), *asked.get("limits", {}).values(), ANY_DISRUPTION]
-    stored: list[Any] = [limit for limit in limits if limit is not None]
-    if any(limit not in DISRUPTIONS for limit in stored):
-        return "none"
-    lowest: Limit = min(stored, key=DISRUPTIONS.index)
-    return lowest
+# Pure edits of the record
 
 
-def newest_generation(asked: Mapping[str, Any], part: str) -> int | None:
-    """Return the newest generation that was accepted for "host" or "devices"."""
-    found = asked.get("newest", {}).get(part, asked.get(part, {}).get("generation"))
-    return found if isinstance(found, int) else None
+def _with_key(mapping: Mapping[str, Any], key: str, value: Any) -> dict[str, Any]:
+    """Return a copy with the key set, or removed for None."""
+    return {name: it for name, it in {**mapping, key: value}.items() if it is not None}
 
 
-def remember_generation(part: str, generation: int, records: StateFiles, **parts: Any) -> None:
-    """Make a generation the newest of "host" or "devices", whatever becomes of its input."""
-    asked = records.accepted_input()
-    stored = asked.get(part, {}).get("generation")
-    records.save_accepted_input(**_newest(asked, part, generation, stored, resets=True), **parts)
+def with_settings(asked: Asked, unit: str, settings: Settings | None) -> Asked:
+    """Return the record with a unit's settings, or for None without the unit."""
+    asked = asked._replace(units=_with_key(asked.units or {}, unit, settings))
+    return with_writers(asked, unit, {}, None) if settings is None else asked
 
 
-def remember_units(
-    limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
-) -> None:
-    """Remember the options of a run that was accepted for these units only."""
-    records.save_accepted_input(**unit_options(limit, units, records, section))
+def with_writers(asked: Asked, unit: str, claims: Claims, dropped: Sequence[Writer] | None) -> Asked:
+    """Return the record with a unit's writers, and those of them that have dropped it."""
+    return asked._replace(
+        writers=_with_key(asked.writers, unit, claims or None),
+        dropped=_with_key(asked.dropped, unit, dropped),
+        unrecorded=[part for part in asked.unrecorded if part != "host"],
+    )
 
 
-def unit_options(
-    limit: Limit, units: Collection[str], records: StateFiles, section: SectionOptions | None = None
-) -> dict[str, Any]:
-    """Return the parts of the record that change when a run is accepted for these units. The host's limit stays."""
-    asked = records.accepted_input()
-    generation = section.generation if section else None
-    host = asked.get("host", {})
-    limits = asked.get("limits", {})
-    limits = {unit: value for unit, value in limits.items() if unit not in units or value == limit}
-    ceiling = agent_limit({"host": host}) if section else ANY_DISRUPTION  # a task's unit may outlast the host's limit
+def with_dropped(asked: Asked, unit: str, writers: Collection[Writer] | None = None) -> Asked:
+    """Return the record in which these writers, or else all, no longer ask for the unit."""
+    claims = asked.writers.get(unit, {})
+    dropped = {*asked.dropped.get(unit, ()), *(claims if writers is None else writers)}
+    return with_writers(asked, unit, claims, sorted(dropped))
+
+
+def with_unit_of(asked: Asked, unit: str, earlier: Asked) -> Asked:
+    """Return the record with the unit as an earlier one has it."""
+    asked = with_settings(asked, unit, (earlier.units or {}).get(unit))
+    asked = with_writers(asked, unit, earlier.writers.get(unit, {}), earlier.dropped.get(unit))
+    return asked._replace(limits=_with_key(asked.limits, unit, earlier.limits.get(unit)))
+
+
+def with_generation(asked: Asked, part: str, generation: int | None, *, resets: bool = False) -> Asked:
+    """Return the record after "host" or "devices" has accepted a generation."""
+    if generation is None or (not resets and generation <= asked.newest.get(part, generation - 1)):
+        return asked
+    return asked._replace(newest={**asked.newest, part: generation})
+
+
+def with_limit(asked: Asked, limit: Limit, units: Collection[str], ceiling: Limit = ANY_DISRUPTION) -> Asked:
+    """Return the record with the limit of these units, which needs no entry unless it is below the `ceiling`."""
+    limits = {unit: value for unit, value in asked.limits.items() if unit not in units or value == limit}
     if is_stricter(limit, ceiling):
         limits.update(dict.fromkeys(units, limit))
-    parts = {"limits": limits, **_newest(asked, "host", generation, host.get("generation"))}
-    if section and K8S_JOIN in units:
-        parts["host"] = {**host, "node_id": section.node_id, "site": section.site}
-    return parts
+    return asked._replace(limits=limits)
 
 
-def remember_section(
-    options: SectionOptions, units: Collection[str], staying: Collection[str], resets: bool, records: StateFiles
-) -> None:
-    """Remember the options of an accepted whole section. Of other units, only those `staying` keep their input."""
-    asked = records.accepted_input()
-    generation = options.generation
+def with_unit_options(asked: Asked, units: Collection[str], options: SectionOptions, policy: Policy) -> Asked:
+    """Return the record after a run that was accepted for these units. The host's limit stays."""
+    may_outlast_host = policy.is_module or policy.is_named  # another input may lift the host's limit
+    ceiling = ANY_DISRUPTION if may_outlast_host else asked.host.max_disruption
+    asked = with_generation(with_limit(asked, options.max_disruption, units, ceiling), "host", options.generation)
+    if K8S_JOIN in units and not policy.is_module:
+        return asked._replace(host=asked.host._replace(node_id=options.node_id, site=options.site))
+    return asked
+
+
+def with_host_options(asked: Asked, options: SectionOptions, staying: Collection[str], *, resets: bool) -> Asked:
+    """Return the record after an accepted whole section. Only the units that are `staying` keep their options."""
+    host = to_kept(KeptSection, options._asdict())
     if K8S_JOIN in staying:  # its labels have them
-        options = options._replace(**{name: asked.get("host", {}).get(name) for name in ("node_id", "site")})
-    if "units" in asked:
-        records.save_accepted_input(
-            units={unit: settings for unit, settings in asked["units"].items() if unit in units or unit in staying},
-            host=kept_part(options),
-            limits={unit: limit for unit, limit in asked.get("limits", {}).items() if unit in staying},
-            **_newest(asked, "host", generation, generation, resets),
-        )
+        host = host._replace(node_id=asked.host.node_id, site=asked.host.site)
+    limits = {unit: limit for unit, limit in asked.limits.items() if unit in staying}
+    return with_generation(asked._replace(host=host, limits=limits), "host", options.generation, resets=resets)
 
 
-def _newest(
-    asked: Mapping[str, Any], part: str, generation: int | None, stored: Any, resets: bool = False
-) -> dict[str, Any]:
-    """Return the record's `newest` after a run of `generation`. `stored` is the generation that the part will have."""
-    newest = newest_generation(asked, part)
-    if generation is not None and (resets or newest is None or generation > newest):
-        newest = generation
-    marks = {name: value for name, value in asked.get("newest", {}).items() if name != part}
-    if newest != stored:
-        marks[part] = newest
-    return {"newest": marks} if marks or "newest" in asked else {}
+def with_holds(asked: Asked, devices: KeptHolds, writers: Mapping[str, Writer]) -> Asked:
+    """Return the record with the holds' input of all writers."""
+    unrecorded = [part for part in asked.unrecorded if part != "devices"]
+    return asked._replace(devices=devices, hold_writers=writers, unrecorded=unrecorded)
 
 
-def remembering_unit(unit: Unit, settings: Mapping[str, Any] | None, records: StateFiles) -> Unit:
+# Writes, each of which raises StepFailed
+
+
+def remember(records: StateFiles, edit: Edit) -> None:
+    """Save an edit that is made of the functions above."""
+    records.save_asked(edit(records.asked()))
+
+
+def confirm(records: StateFiles, edit: Edit) -> None:
+    """Save the last edit of a run, together with the changes that a kill would have taken out."""
+    records.if_killed = None
+    remember(records, edit)
+
+
+def remember_unit(records: StateFiles, unit: str, settings: Settings | None) -> None:
+    """Save a unit's settings, or None for a removal. A new file starts from the applied units."""
+    if not records.is_requested(unit, settings):
+        asked = with_settings(records.asked()._replace(units=records.accepted_units()), unit, settings)
+        records.save_asked(records.with_accepted(asked, unit) if records.with_accepted else asked)
+
+
+def remember_dropped(records: StateFiles, units: Collection[str]) -> None:
+    """Save that nobody enforces these units until an input lists them again."""
+    asked = records.asked()
+    for unit in records.accepted_units().keys() & set(units):
+        asked = with_dropped(asked, unit)
+    records.save_asked(asked)
+
+
+def remember_generation(records: StateFiles, part: str, generation: int, digest: str | None = None) -> None:
+    """Make a NodeSpec's generation the newest of "host" or "devices", whatever becomes of its input."""
+    asked = with_generation(records.asked(), part, generation, resets=True)
+    records.save_asked(asked._replace(newest_units=digest or asked.newest_units))
+
+
+def remember_spec(records: StateFiles, part: str, entry: SpecEntry) -> None:
+    """Save what a control plane has last sent for "host" or "devices"."""
+    asked = records.asked()
+    records.save_asked(asked._replace(from_spec={**asked.from_spec, part: entry}))
+
+
+def remember_section(records: StateFiles, section: Asked) -> None:
+    """Put back the units' parts of an earlier record in one write, so that the agent cannot apply the later ones."""
+    asked = records.asked()
+    parts = {name: getattr(section, name) for name in ("units", "writers", "dropped", "host", "limits")}
+    records.save_asked(asked._replace(**parts, newest=_with_key(asked.newest, "host", section.newest.get("host"))))
+
+
+def remember_numbering(records: StateFiles, unit: str, addresses: Sequence[str]) -> None:
+    """Save the PCI addresses that a unit's indexes count."""
+    asked = records.asked()
+    if list(asked.numbering.get(unit, ())) != addresses:
+        records.save_asked(asked._replace(numbering=_with_key(asked.numbering, unit, addresses or None)))
+
+
+def remember_origins(records: StateFiles, **lists: Collection[str]) -> None:
+    """Save `listed`, `own` or `from_helper`, which root_lists.py explains."""
+    changes: dict[str, Any] = {name: sorted(entries) for name, entries in lists.items()}
+    records.save_asked(records.asked()._replace(**changes))
+
+
+def remembering_unit(unit: Unit, settings: Settings | None, records: StateFiles) -> Unit:
     """Return the unit with a hook that remembers its settings (None for a removal) once they are accepted."""
     if not unit.recorded:
         return unit
-    return unit.with_hook(_SaveWhenAccepted(lambda: records.save_requested_unit(unit.name, settings)))
+    return unit.with_hook(SaveWhenAccepted(lambda _plan: remember_unit(records, unit.name, settings)))
 
 
-def remembering_holds(
-    unit: Unit, options: HoldsOptions, resets: bool, records: StateFiles, selections: Selections, **more: Any
-) -> Unit:
-    """Return the holds' unit with a hook that remembers its options once they are accepted."""
-    kept = kept_part(options)
-    generation = options.generation
-    parts = {"devices": kept, **more, **_newest(records.accepted_input(), "devices", generation, generation, resets)}
-    chosen: dict[str, Mapping[str, str]] = dict(selections.current)
-    if options.origin.is_replay:  # it has the GPUs in place of the selectors that were resolved
-        chosen = {**selections.earlier(), **chosen}
-    if chosen != selections.earlier():
-        parts["selections"] = chosen
-    return unit.with_hook(_SaveWhenAccepted(partial(records.save_accepted_input, **parts)))
-
-
-class _SaveWhenAccepted(Hook):
+class SaveWhenAccepted(Hook):
     """Saves an input once it has a plan, or once its probe or planner ends with an error that is no refusal."""
 
-    def __init__(self, save: Callable[[], None]) -> None:
+    def __init__(self, save: Callable[[Plan | None], None]) -> None:
         self._save = save
         self._is_accepted = False
 
     def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
-        self._accept()
+        self._accept(plan)
 
     def on_error(self, error: BcdError) -> None:
         if not isinstance(error, Refused):
-            self._accept()
+            self._accept(None)
 
-    def _accept(self) -> None:
+    def _accept(self, plan: Plan | None) -> None:
         if not self._is_accepted:
             self._is_accepted = True
-            self._save()
+            self._save(plan)

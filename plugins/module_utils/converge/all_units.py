@@ -1,17 +1,17 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Converge or plan all units of a host in one pass, for the modules host_section and host_plan."""
+"""Converge or plan all units of a host in one pass, for host_section and host_plan. A unit's module has one."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
-from ..engine import unit_names, wire
+from ..engine import unit_names
+from ..engine.asked import SECTIONS, SPEC, Asked
 from ..engine.host import Host
 from ..engine.outcome import Advice, Outcome
-from ..engine.removals import split_removals
 from ..engine.secret import RunContext
 from ..engine.spec_defaults import with_spec_defaults
 from ..engine.state_files import StateFiles
@@ -22,50 +22,57 @@ from ..trust.config import config_warnings
 from ..units.normalize import normalize_section_options
 from . import accepted_input, guard, summary
 from .merging import Merge
-from .node_spec.agreement import agreed_generation, agreed_node, agreed_section
-from .node_spec.gate import apply_gate
 from .numbering import with_numbering
-from .options import Origin, SectionOptions, Writer
+from .options import Origin, SectionOptions
 from .order import Catalog, check_precondition, reconcile_selected, reconcile_units
+from .policy import Policy, check_names, includes
 from .repairs import take_report
 from .result import as_removal, failed_outcome
 from .root_lists import with_allowed_sources
-from .scope import Scope, find_scope, replayed_scope, section_merge, waiting_removals
+from .scope import Scope, find_scope, replayed_scope, waiting_removals
 from .secrets import section_context
 from .section_report import SectionRun, deciding_results
-from .success import describe_unmet, judges_waits
+from .section_source import requested_units, selected_units, signed_section
+from .settlement import Settlement
+from .success import unmet_units
 from .summary import UnitRequest
-from .writers import units_of, writer_of
 
 HOSTNAME = "/proc/sys/kernel/hostname"
 
 
 def normalized(options: SectionOptions) -> SectionOptions:
     """Return the options with the units and their names in canonical form. Raises Refused."""
-    check_limits("The section", [options.units, options.generation])
+    check_limits("The section", [options.units, options.generation, options.overridden_units, options.removed_settings])
+    check_names(options)
+    for parts in (options.removed_settings or {}).values():
+        if not (isinstance(parts, list) and all(isinstance(part, dict) for part in parts)):
+            raise Refused("Invalid removed_settings: use a list of settings for each unit.")
     return options._replace(**normalize_section_options(options._asdict()))
 
 
-def reconcile_section(options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> SectionRun:
+def reconcile_section(
+    options: SectionOptions, policy: Policy, catalog: Catalog, host: Host, records: StateFiles
+) -> SectionRun:
     """Reconcile every unit that the section names, and remove those that scope.py allows."""
-    return _SectionPass(options, catalog, host, records).run()
+    return _SectionPass(options, policy, catalog, host, records).run()
 
 
 class _SectionPass:
     """One pass over a section. A signed spec and `keep_units` update `options` before the first unit runs."""
 
-    def __init__(self, options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles) -> None:
+    def __init__(
+        self, options: SectionOptions, policy: Policy, catalog: Catalog, host: Host, records: StateFiles
+    ) -> None:
         self.options = options
+        self.policy = policy
         self.host = host
         self.records = records
         self.plain_catalog = catalog
         self.inherited: dict[str, dict[str, Any]] = {}
-        origin = options.origin
-        if options.signed_spec is not None:  # it needs no entry in root's lists
-            origin = Origin.OPERATOR
+        origin = Origin.OPERATOR if policy.is_signed else options.origin  # a signed spec needs no entry in root's lists
         self.catalog = with_numbering(with_allowed_sources(catalog, host, records, origin, self.inherited), records)
-        self.is_signed = False
         self.merge: Merge | None = None  # for new input
+        self.others: list[dict[str, Any]] = []
 
     def run(self) -> SectionRun:
         warnings = config_warnings(self.host)
@@ -77,11 +84,17 @@ class _SectionPass:
             older = guard.older_warnings(self.options, "host", self.records)
             outcomes = self._reconcile_guarded(scope)
             for outcome in outcomes:
-                warnings += [unit_names.named(outcome.unit, warning) for warning in outcome.warnings]
+                warnings += [
+                    it if self.policy.is_module else unit_names.named(outcome.unit, it) for it in outcome.warnings
+                ]
             warnings += older
-            finished = self._finish(outcomes, None)._replace(kept=scope.kept, settings=scope.named)
+            finished = self._finish(outcomes, None)._replace(
+                kept=scope.kept, dropped=scope.dropped, others=self.others, settings=scope.named
+            )
         except BcdError as error:
-            finished = self._finish((), error)._replace(declined=self.options.needs_control_plane)
+            finished = self._finish((), error)._replace(declined=self.policy.needs_control_plane)
+        finally:
+            self.records.with_accepted = None
         return finished._replace(warnings=tuple(warnings))
 
     def _finish(self, outcomes: tuple[Outcome, ...], error: BcdError | None) -> SectionRun:
@@ -97,46 +110,44 @@ class _SectionPass:
         """Return the settings and the removals by unit, from the signed spec if there is one."""
         try:
             self.records.require_readable()
-            signed = _signed_section(self.options, self.catalog, self.host, self.records)
+            signed = signed_section(self.options, self.policy, self.catalog, self.host, self.records)
         except BcdError:
             self._disregard_generation()
             raise
-        if signed is None:
-            return _requested_units(self.options)
-        self.is_signed = True
-        self.options, section = signed
-        return section, {}
+        if signed is not None:
+            self.options, self.policy = signed
+        return requested_units(self.options)
 
     def _admit(self, section: Mapping[str, Any], removals: Mapping[str, str]) -> Scope:
         """Return the scope of the pass. Raises Refused for input that is stale, or whose options do not fit it."""
+        policy = self.policy
         try:
-            if guard.is_ordered_by_node(self.options):
+            if guard.is_ordered_by_node(self.options, policy):
                 from .node_spec.generations import admit_units
 
                 self.options = admit_units(self.options, section, self.records)
-            if guard.may_have_control_plane(self.options, self.records):
+            if not policy.is_module and guard.may_have_control_plane(policy, self.records):
                 from .node_spec.spec_record import admit
 
-                admit("host", section.keys(), self.options, self.records)
+                admit("host", section.keys(), self.options, policy, self.records)
             scope = self._find_scope(section, removals)
             summary.check_only(self.options.only or (), [request.unit for request in scope.requests])
-            guard.refuse_older_section(self.options, scope.named, self.catalog, self.records, scope.kept)
+            guard.refuse_older_section(self.options, scope.named, self.catalog, self.records, scope.kept, policy.known)
         except BcdError:
             self._disregard_generation()
             raise
         return scope
 
     def _find_scope(self, section: Mapping[str, Any], removals: Mapping[str, str]) -> Scope:
-        options = self.options
-        if writer_of(options) in ("spec", "fleet"):
+        if self.policy.has_spec_defaults:
             section = with_spec_defaults(section)
-        if options.origin.is_replay and not self.is_signed:
+        if self.policy.is_replay and not self.policy.is_signed:
             scope = replayed_scope(section, self.records)
         else:
-            self.merge = section_merge(options, self.plain_catalog, self.host, self.records)
-            scope = find_scope(section, removals, options, self.merge, self.records)
+            self.merge = Merge(self.policy, self.plain_catalog, self.host, self.records)
+            scope = find_scope(section, removals, self.options, self.merge, self.records)
             self.inherited.update(self.merge.inherited)
-        if options.keep_units:
+        if self.policy.keeps_units:
             return self._keep_unlisted(scope, {*section, *removals})
         return scope
 
@@ -145,7 +156,7 @@ class _SectionPass:
         unlisted = [unit for unit in scope.leaving if unit not in listed]
         if self.options.only is None and unlisted:
             self.options = self.options._replace(only=sorted(listed))
-        if self.is_signed:  # the agent still removes what a signed spec lacks
+        if self.policy.is_signed:  # the agent still removes what a signed spec lacks
             return scope
         accepted = {unit for unit in unlisted if unit in self.records.accepted_units()}
         kept = {*scope.kept, *accepted.difference(self.options.only or ())}
@@ -153,32 +164,37 @@ class _SectionPass:
 
     def _unmet_precondition(self, scope: Scope) -> Refused | None:
         unit = self.options.if_converged
-        if self.is_signed or not unit:
+        if self.policy.is_signed or not unit:
             return None
-        return check_precondition(unit, scope.requests, self.catalog, self.host, section_context(self.options))
+        return check_precondition(unit, scope.requests, self.catalog, self.host, self._context())
 
     # The units
+
+    def _context(self) -> RunContext:
+        context = section_context(self.options, self.policy)
+        if self.policy.is_replay and self.records.asked().units_of(SPEC):
+            return context._replace(is_spec=True)
+        return context
 
     def _reconcile_guarded(self, scope: Scope) -> tuple[Outcome, ...]:
         """Reconcile the units, without the removals if any unit is refused, and remember what was accepted."""
         self._keep_node_identity()
-        context = section_context(self.options)
-        if self.options.origin.is_replay and units_of(self.records, ["spec"]):
-            context = context._replace(is_spec=True)
+        context = self._context()
         applied = self.records.applied()
-        waiting = waiting_removals(scope, self.options, self.catalog, self.host)
+        waiting = waiting_removals(scope, context, self.catalog, self.host)
         requests = _without(scope.requests, waiting)
         refused, withheld = self._predict_refusals(requests, scope.leaving, context)
         requests = _without(requests, withheld)
 
+        settlement = self.merge and Settlement(self.merge, scope, self.host, self.records)
         outcomes = self._reconcile(requests, context)
         accepted = _accepted_requests(requests, outcomes, self.records)
         try:
             if not refused and len(accepted) == len(requests):
                 self._remember_options(requests, outcomes, staying=[*scope.kept, *waiting])
-            if self.merge:
-                self.merge.finish(outcomes, may_wait=self._may_wait(outcomes), kept=scope.kept)
-                outcomes = {unit: self.merge.with_advice(outcome) for unit, outcome in outcomes.items()}
+            if settlement:
+                outcomes = settlement.finish(outcomes, self._unmet(outcomes), context)
+                self.others = settlement.others()
         except StepFailed as error:
             outcomes = _all_failed(outcomes, error)
 
@@ -196,9 +212,7 @@ class _SectionPass:
     ) -> tuple[list[str], list[str]]:
         """If the pass has removals, return the units that it would refuse and the removals that this withholds."""
         removals = [request.unit for request in requests if request.unit in leaving]
-        # asked.json has accepted input only.
-        is_accepted = self.options.origin.is_replay and self.options.signed_spec is None
-        if is_accepted or not removals:
+        if self.merge is None or not removals:  # asked.json has accepted input only
             return [], []
         refused = guard.refused_units(requests, self.catalog, self.host, context)
         if not refused:
@@ -209,7 +223,7 @@ class _SectionPass:
         only = self.options.only
         limit = self.options.max_disruption
         if self._remembers_options:
-            self.records.options(self._options_of_unit)
+            self.records.with_accepted = self._with_accepted
         if only is None:
             return reconcile_units(requests, self.catalog, self.host, self.records, limit, context)
         return reconcile_selected(requests, only, self.catalog, self.host, self.records, limit, context)
@@ -218,26 +232,25 @@ class _SectionPass:
 
     @property
     def _remembers_options(self) -> bool:
-        return not (self.host.predicted or self.options.origin.is_replay)
+        return not (self.host.predicted or self.policy.is_replay)
 
-    def _options_of_unit(self, unit: str) -> dict[str, Any]:
-        """Return the parts of asked.json that are saved in one write with the unit's settings."""
-        return {
-            **accepted_input.unit_options(self.options.max_disruption, [unit], self.records, self.options),
-            **(self.merge.record_part([unit]) if self.merge else {}),
-        }
+    def _with_accepted(self, asked: Asked, unit: str) -> Asked:
+        """Return the record with all that is saved in one write with the unit's settings."""
+        asked = accepted_input.with_unit_options(asked, [unit], self.options, self.policy)
+        return self.merge.with_claims(asked, unit) if self.merge else asked
 
-    def _may_wait(self, outcomes: Mapping[str, Outcome]) -> bool:
-        return not (
-            judges_waits(self.options) and describe_unmet([*outcomes.values()], self.records, self.options.only)
-        )
+    def _unmet(self, outcomes: Mapping[str, Outcome]) -> list[str]:
+        return unmet_units([*outcomes.values()], self.records, self.options.only) if self.policy.judges_waits else []
 
     def _keep_node_identity(self) -> None:
         """A task that omits the node's id and site keeps those of the other writers, like any setting."""
-        if self.merge and writer_of(self.options) == "task" and self.options.keep_units is not False:
-            stored = self.records.accepted_input().get("host", {})
-            node_id = self.options.node_id or stored.get("node_id")
-            self.options = self.options._replace(node_id=node_id, site=self.options.site or stored.get("site"))
+        policy = self.policy
+        asked = self.records.asked()
+        has_others = bool(asked.writers.get(unit_names.K8S_JOIN, {}).keys() - {policy.writer})
+        is_adding = policy.is_task and not policy.replaced
+        if self.merge and (is_adding or (policy.is_module and policy.is_signed) or (policy.is_named and has_others)):
+            node_id = self.options.node_id or asked.host.node_id
+            self.options = self.options._replace(node_id=node_id, site=self.options.site or asked.host.site)
 
     def _remember_options(
         self, requests: Sequence[UnitRequest], outcomes: Mapping[str, Outcome], staying: Collection[str]
@@ -246,22 +259,29 @@ class _SectionPass:
         if not self._remembers_options:
             return
         options = self.options
-        records = self.records
-        held = [
-            request.unit
-            for request in requests
-            if accepted_input.is_left_to_rollout(request, outcomes[request.unit], records)
-        ]
-        units = [unit for unit in outcomes if unit not in held]
-        if options.only is None and not held and self._speaks_for_host(staying):
-            accepted_input.remember_section(options, units, staying, guard.resets_generation(options), records)
-        elif selected := _selected(options, units):
-            accepted_input.remember_units(options.max_disruption, selected, records, options)
+        held = [it.unit for it in requests if accepted_input.is_left_to_rollout(it, outcomes[it.unit], self.records)]
+        units = selected_units(options, (unit for unit in outcomes if unit not in held))
+        is_whole = options.only is None and not held and self._speaks_for_host(staying)
+
+        def edit(asked: Asked) -> Asked:
+            if is_whole and asked.units is not None:
+                for unit in asked.units.keys() - {*units, *staying}:
+                    asked = accepted_input.with_settings(asked, unit, None)
+                asked = accepted_input.with_host_options(
+                    asked, options, staying, resets=guard.resets_generation(options)
+                )
+            return accepted_input.with_unit_options(asked, units, options, self.policy) if units else asked
+
+        accepted_input.remember(self.records, edit)
 
     def _speaks_for_host(self, staying: Collection[str]) -> bool:
         """Return whether the run's options become the host's. Those of a writer that outranks the run's stay."""
-        above: tuple[Writer, ...] = ("spec", "fleet", "inventory") if writer_of(self.options) == "task" else ("spec",)
-        return self.options.is_spec or not set(staying).intersection(units_of(self.records, above))
+        policy = self.policy
+        if policy.is_module or policy.is_spec:
+            return not policy.is_module
+        above = SECTIONS if policy.is_task or policy.is_named else (SPEC,)
+        writers = self.records.asked().writers
+        return not any(includes(above, writers.get(unit, {}).keys() - {policy.writer}) for unit in staying)
 
 
 def _without(requests: Iterable[UnitRequest], units: Collection[str]) -> list[UnitRequest]:
@@ -291,46 +311,6 @@ def with_repairs(finished: SectionRun, options: SectionOptions, host: Host) -> S
     goes_on = options.fail_on_secrets and any(outcome.needs for outcome in finished.outcomes)
     is_last = not (finished.error or goes_on or options.origin.is_replay) and options.only is None
     return finished._replace(agent=take_report(host, is_last))
-
-
-def _selected(options: SectionOptions, units: Iterable[str]) -> list[str]:
-    return [unit for unit in units if options.only is None or unit in options.only]
-
-
-def _signed_section(
-    options: SectionOptions, catalog: Catalog, host: Host, records: StateFiles
-) -> tuple[SectionOptions, Mapping[str, Any]] | None:
-    """Return the options and the section of a signed spec, or None if nothing is signed. Raises Refused."""
-
-    def admit(candidate: tuple[SectionOptions, Mapping[str, Any]]) -> bool:
-        units = candidate[1]
-        summary.check_only(options.only or (), units)
-        return guard.admit_signed(
-            options.max_disruption, {unit: units[unit] for unit in _selected(options, units)}, catalog, records
-        )
-
-    return apply_gate(
-        host, options.signed_spec, lambda intent: _options_from_spec(options, intent), admit, options.origin.is_replay
-    )
-
-
-def _options_from_spec(options: SectionOptions, intent: Any) -> tuple[SectionOptions, Mapping[str, Any]]:
-
-    agreed_node(intent.node_id, options.node_id)
-    is_given = options.units is not None or options.wire_units is not None
-    units = agreed_section(intent.host, _requested_units(options)[0] if is_given else None)
-    generation = agreed_generation(intent.generation, options.generation)
-    is_complete = options.complete or intent.complete
-    return options._replace(units=units, wire_units=None, generation=generation, complete=is_complete), units
-
-
-def _requested_units(options: SectionOptions) -> tuple[dict[str, Any], dict[str, str]]:
-    """Return the settings and the removals in the options, by unit. Raises Refused."""
-    if options.wire_units is not None:
-        return split_removals(wire.from_list(options.wire_units))
-    if options.units is None:
-        raise Refused("units is null. Set it to the host's units.")
-    return split_removals(wire.from_mapping(options.units))
 
 
 def finish(

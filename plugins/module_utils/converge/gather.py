@@ -60,7 +60,7 @@ def managed_units(host: machine.Host) -> dict[str, Any]:
     if host.uid() != 0:
         raise StepFailed(NEEDS_ROOT, retryable=False)
     records = StateFiles(host)
-    return {**records.accepted_input().get("units", {}), **records.applied()}
+    return {**records.accepted_units(), **records.applied()}
 
 
 def propose(unit: Unit, host: machine.Host, applied: Applied) -> Findings:

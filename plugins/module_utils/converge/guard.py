@@ -19,9 +19,10 @@ from ..engine.state_files import StateFiles
 from ..engine.unit_names import ORDER
 from ..errors import Refused, StaleGeneration
 from ..formats.text import join_first
-from .accepted_input import agent_limit, is_refused, is_stricter, newest_generation, remember_units
-from .options import ANY_DISRUPTION, WITHOUT_SPEC, HoldsOptions, Limit, SectionOptions
+from .accepted_input import is_refused, is_stricter, remember, with_limit
+from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
 from .order import Catalog, reconcile_units
+from .policy import Policy
 from .summary import UnitRequest
 
 
@@ -42,8 +43,8 @@ def admit_signed(limit: Limit, units: Mapping[str, Any], catalog: Catalog, recor
     If so the agent will apply the spec, even if this run is killed, so a stricter limit is remembered first.
     """
     valid = [unit for unit, settings in units.items() if settings is None or is_valid(unit, settings, catalog)]
-    if valid and is_stricter(limit, agent_limit(records.accepted_input())):
-        remember_units(limit, valid, records)
+    if valid and is_stricter(limit, records.asked().agent_limit):
+        remember(records, lambda asked: with_limit(asked, limit, valid))
     return bool(valid) or not units
 
 
@@ -80,28 +81,26 @@ def is_older(options: SectionOptions | HoldsOptions, part: str, records: StateFi
     """Return whether a run's generation is below the newest one accepted for `part` ("host" or "devices")."""
     if options.generation is None or options.origin.is_replay or resets_generation(options):
         return False
-    newest = newest_generation(records.accepted_input(), part)
+    newest = records.asked().newest.get(part)
     return newest is not None and options.generation < newest
 
 
-def is_ordered_by_node(options: SectionOptions | HoldsOptions) -> bool:
+def is_ordered_by_node(options: SectionOptions | HoldsOptions, policy: Policy) -> bool:
     """Return whether the run has new input from an unsigned spec, which generations.py orders."""
-    has_generation = options.complete or (options.is_spec and bool(options.generation))
-    return has_generation and options.signed_spec is None and not options.origin.is_replay
+    has_generation = policy.is_complete or (policy.is_spec and bool(options.generation))
+    return has_generation and not (policy.is_signed or policy.is_replay)
 
 
-def may_have_control_plane(options: SectionOptions | HoldsOptions, records: StateFiles) -> bool:
+def may_have_control_plane(policy: Policy, records: StateFiles) -> bool:
     """Return whether spec_record.py has to judge the input. Other hosts do not import it."""
-    if options.origin.is_replay:
-        return False
-    return options.is_spec or options.node_spec in WITHOUT_SPEC or "from_spec" in records.accepted_input()
+    return not policy.is_replay and (policy.is_spec or policy.lacks_spec or bool(records.asked().from_spec))
 
 
 def older_warnings(options: SectionOptions | HoldsOptions, part: str, records: StateFiles) -> list[str]:
     """Return the warning for a run that applies an older generation of "host" or "devices"."""
     if not is_older(options, part, records):
         return []
-    newest = newest_generation(records.accepted_input(), part)
+    newest = records.asked().newest.get(part)
     warning = (
         f"Generation {options.generation} of the {part} section is older than generation {newest}, which this host "
         "has accepted. It applies because it removes nothing. If it is stale, apply the newest input again."
@@ -115,7 +114,12 @@ def resets_generation(options: SectionOptions | HoldsOptions) -> bool:
 
 
 def refuse_older_section(
-    options: SectionOptions, named: Mapping[str, Any], catalog: Catalog, records: StateFiles, kept: Collection[str] = ()
+    options: SectionOptions,
+    named: Mapping[str, Any],
+    catalog: Catalog,
+    records: StateFiles,
+    kept: Collection[str],
+    known: Collection[str],
 ) -> None:
     """Raise Refused if the section is older and would remove a unit or setting, or reset or repartition a GPU.
 
@@ -123,17 +127,17 @@ def refuse_older_section(
     """
     if not is_older(options, "host", records):
         return
-    asked = records.accepted_input()
-    before = {**records.applied(), **asked.get("units", {})}
+    asked = records.asked()
+    before = {**records.applied(), **(asked.units or {})}
     units = [unit for unit in ORDER if unit not in kept and (options.only is None or unit in options.only)]
     losses = []
     for unit in units:
         if unit not in named:
-            if unit in (*before, *(options.known or ())):
+            if unit in (*before, *known):
                 losses.append(f"remove {unit}")
         elif catalog(unit).takes_gpus and named[unit] != before.get(unit):
             losses.append(f"change {unit}")
-        elif catalog(unit).takes_gpus and is_stricter(agent_limit(asked), options.max_disruption):
+        elif catalog(unit).takes_gpus and is_stricter(asked.agent_limit, options.max_disruption):
             losses.append(f"raise max_disruption for {unit}")
         elif isinstance(named[unit], Mapping):
             losses += [f"remove {path}" for path in dropped_settings(before.get(unit), named[unit], unit)]
@@ -142,7 +146,7 @@ def refuse_older_section(
 
 def refuse_older_holds(options: HoldsOptions, held: Collection[str], records: StateFiles) -> None:
     """Raise Refused if checked options of an older generation would release a hold or a passed-through GPU."""
-    passed = records.accepted_input().get("devices", {}).get("passthrough") or ()
+    passed = records.asked().devices.passthrough or ()
     gone = set(held) - {assignment["allocation_id"] for assignment in options.assignments or ()}
     gone |= {entry["gpu"] for entry in passed} - {entry["gpu"] for entry in options.passthrough or ()}
     _refuse(options, "devices", records, [f"release {name}" for name in sorted(gone)])
@@ -165,7 +169,7 @@ def _refuse(options: SectionOptions | HoldsOptions, part: str, records: StateFil
     if losses:
         raise StaleGeneration(
             f"Generation {options.generation} is older than generation "
-            f"{newest_generation(records.accepted_input(), part)}, "
+            f"{records.asked().newest.get(part)}, "
             f"which this host has accepted, and would {join_first(losses, 5)}: "
             "use the newest input, or set allow_older_generation for one run."
         )

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from ..engine.outcome import Pending
 from ..engine.plan import Hook, Plan, Unit
 from ..engine.state_files import StateFiles
+from .accepted_input import remember_numbering
 from .order import Catalog
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ class _KeepNumbering(Hook):
 
     def after_probe(self, settings: Any, observed: Any) -> Any:
         if settings is None:
-            self._save([])
+            remember_numbering(self._records, self._unit, [])
         return observed
 
     def replace_plan(self, settings: Any, observed: Any) -> Plan | None:
@@ -58,16 +59,7 @@ class _KeepNumbering(Hook):
             return
         numbering = self._numbering(settings, observed)
         if not numbering.has_lost_gpu(self._earlier_addresses()):
-            self._save(numbering.addresses)
-
-    def _saved(self) -> dict[str, list[str]]:
-        return self._records.accepted_input().get("numbering") or {}
+            remember_numbering(self._records, self._unit, numbering.addresses)
 
     def _earlier_addresses(self) -> list[str]:
-        return max(self._saved().values(), key=len, default=[])
-
-    def _save(self, addresses: list[str]) -> None:
-        before = self._saved()
-        after = {unit: kept for unit, kept in {**before, self._unit: addresses}.items() if kept}
-        if after != before:
-            self._records.save_accepted_input(numbering=after)
+        return max(map(list, self._records.asked().numbering.values()), key=len, default=[])

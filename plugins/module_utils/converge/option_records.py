@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Derive from a record of options (see options.py) its argument spec and the parts to pass on."""
+"""Derive from a record of options (see options.py) its argument spec."""
 
 from __future__ import annotations
 
@@ -16,8 +16,6 @@ JSON_TYPES: dict[Any, type] = {Mapping: dict, Sequence: list, Literal: str}
 class Option(NamedTuple):
     """The facts about an option that its type does not give, for use with `Annotated`."""
 
-    kept: bool = False  # root remembers it with the accepted input, for the agent
-    sparse: bool = False  # root remembers it only if it is set, so that other hosts' records stay as they are
     local: bool = False  # it is never sent to the helper
     private: bool = False  # only the collection's own actions set it
     spec: Mapping[str, Any] = {}  # further keys of its argument spec
@@ -29,9 +27,7 @@ class Declared(NamedTuple):
     kind: type
     default: Any
     spec: dict[str, Any]
-    kept: bool
     local: bool
-    sparse: bool
     private: bool
 
 
@@ -57,7 +53,7 @@ def _declare(hint: Any, default: Any) -> Declared:
         spec["choices"] = list(get_args(hint))
     if default is not None:
         spec["default"] = default
-    return Declared(kind, default, {**spec, **option.spec}, option.kept, option.local, option.sparse, option.private)
+    return Declared(kind, default, {**spec, **option.spec}, option.local, option.private)
 
 
 def _json_type(hint: Any) -> type:
@@ -72,19 +68,3 @@ def argument_spec(record: type[Record], *, private: bool = False) -> dict[str, A
 def from_params(record: Callable[..., Record], params: Mapping[str, Any]) -> Record:
     """Return the record for the validated parameters of a module or request. They cannot set the origin."""
     return record(**{name: params[name] for name in declared(record).keys() & params.keys()})
-
-
-def kept_part(options: Record) -> dict[str, Any]:
-    """Return the options that root remembers."""
-    values = options._asdict()
-    kept = _kept(type(options))
-    return {name: values[name] for name, option in kept.items() if values[name] or not option.sparse}
-
-
-def from_kept(record: type[Record], stored: Mapping[str, Any]) -> Record:
-    """Return the record for remembered options. One that an older release did not store has its default."""
-    return from_params(record, {name: value for name, value in stored.items() if name in _kept(record)})
-
-
-def _kept(record: Any) -> dict[str, Declared]:
-    return {name: option for name, option in declared(record).items() if option.kept}

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The options of a run, each declared once. option_records.py derives everything else from these records."""
+"""The options of a run, each declared once. option_records.py and policy.py derive everything else from these."""
 
 # Python 3.9 evaluates the records' annotations, and has no `X | None`.
 # ruff: noqa: UP045
@@ -12,17 +12,14 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Annotated, Any, Literal, NamedTuple, Optional
 
+from ..engine.asked import Limit as Limit  # noqa: PLC0414  # the options' users import it here
 from ..engine.secret import RunContext
 from .option_records import Option
 
-Limit = Literal["none", "service", "gpu"]
 FailOn = Literal["terminal", "failed", "progressing", "never"]
-Writer = Literal["spec", "fleet", "inventory", "task", "shared"]  # see writers.py
 Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"
-WITHOUT_SPEC = ("expected", "overrides")  # the values of node_spec for a run that lacks the site's complete specs
-KEPT = Option(kept=True)
 PRIVATE = Option(private=True)
 
 WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
@@ -81,18 +78,18 @@ class SectionOptions(NamedTuple):
     units: Optional[Mapping[str, Any]] = None
     wire_units: Annotated[Entries, Option(spec={"options": WIRE_UNIT})] = None
     known: Optional[Sequence[str]] = None
-    generation: Annotated[Optional[int], KEPT] = None
+    generation: Optional[int] = None
     allow_older_generation: bool = False
-    max_disruption: Annotated[Limit, KEPT] = ANY_DISRUPTION
+    max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     force_leave: bool = False
     ignore_rollout: bool = False
     keep_units: Optional[bool] = None
-    spare_driver: Annotated[Optional[bool], Option(kept=True, sparse=True)] = None
+    spare_driver: Optional[bool] = None
     target: Annotated[Literal["host", "image"], Option(local=True)] = "host"
     secrets: Annotated[Optional[Mapping[str, Any]], Option(local=True, spec={"no_log": True})] = None
-    node_id: Annotated[Optional[str], KEPT] = None
-    site: Annotated[Optional[str], KEPT] = None
+    node_id: Optional[str] = None
+    site: Optional[str] = None
     only: Optional[Sequence[str]] = None
     # The pass is `declined`, and stores nothing, unless this unit was applied with the same settings and has no drift.
     if_converged: Annotated[Optional[Literal["mig-layout"]], PRIVATE] = None
@@ -104,51 +101,41 @@ class SectionOptions(NamedTuple):
     node_spec: Annotated[Optional[Literal["given", "expected", "overrides"]], PRIVATE] = None
     take_over: bool = False
     writer: Annotated[Optional[Literal["fleet", "inventory"]], PRIVATE] = None
+    writer_name: Annotated[Optional[str], PRIVATE] = None
+    # The part of the units that a play lays over the inventory's, or the inventory over a task's, and its bcd_writer.
     overridden_units: Annotated[Optional[Mapping[str, Any]], PRIVATE] = None
+    overridden_by: Annotated[Optional[str], PRIVATE] = None
+    # By unit, a list of partial settings. Their entries go unless the section lists them. Null selects a whole key.
+    removed_settings: Annotated[Optional[Mapping[str, Any]], PRIVATE] = None
     planned_releases: Annotated[Optional[Sequence[str]], PRIVATE] = None
     origin: Origin = Origin.OPERATOR
-
-    @property
-    def is_spec(self) -> bool:
-        """Whether the units come from a NodeSpec, signed or not."""
-        return self.complete or self.signed_spec is not None or self.node_spec == "given"
-
-    @property
-    def spares_driver(self) -> bool:
-        """Whether a driver that is in use stays. The specification has a NodeSpec install the packages regardless."""
-        return not self.is_spec if self.spare_driver is None else self.spare_driver
 
     @property
     def has_section(self) -> bool:
         """Whether any option gives a section, even an empty one."""
         return any(source is not None for source in (self.units, self.wire_units, self.signed_spec))
 
-    @property
-    def needs_control_plane(self) -> bool:
-        """Whether the run asks for nothing but a control plane's accepted units. Other hosts decline it."""
-        return self.node_spec == "expected" and not self.has_section
-
 
 class HoldsOptions(NamedTuple):
     """The options of cdi_holds, which documents the public ones."""
 
-    assignments: Annotated[Entries, Option(kept=True, spec={"options": HOLD})] = None
-    generation: Annotated[Optional[int], KEPT] = None
+    assignments: Annotated[Entries, Option(spec={"options": HOLD})] = None
+    generation: Optional[int] = None
     allow_older_generation: bool = False
-    passthrough: Annotated[Entries, Option(kept=True, spec={"options": PASSTHROUGH, "no_log": False})] = None
-    instances: Annotated[Entries, Option(kept=True, spec={"options": INSTANCE})] = None
-    max_cdi_version: Annotated[Optional[str], KEPT] = None
-    slot_count: Annotated[Optional[int], KEPT] = None
+    passthrough: Annotated[Entries, Option(spec={"options": PASSTHROUGH, "no_log": False})] = None
+    instances: Annotated[Entries, Option(spec={"options": INSTANCE})] = None
+    max_cdi_version: Optional[str] = None
+    slot_count: Optional[int] = None
     acknowledge: Optional[Sequence[str]] = None
-    signing_key: Annotated[Optional[str], Option(kept=True, spec={"no_log": False})] = None
-    node_id: Annotated[Optional[str], KEPT] = None
+    signing_key: Annotated[Optional[str], Option(spec={"no_log": False})] = None
+    node_id: Optional[str] = None
     max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     ignore_rollout: bool = False
     fail_on: Optional[FailOn] = None
-    complete: Annotated[bool, Option(kept=True, sparse=True)] = False
+    complete: bool = False
     # The invalid assignments of a NodeSpec. Each fails, and its hold stays.
-    rejected: Annotated[Entries, Option(kept=True, sparse=True, private=True, spec={"options": REJECTED})] = None
+    rejected: Annotated[Entries, Option(private=True, spec={"options": REJECTED})] = None
     # As for a section. An acknowledgement is a complete spec that acknowledges events and omits both sections. It
     # releases the holds only on a host without units, and only with a new generation.
     node_spec: Annotated[Optional[Literal["given", "expected", "acknowledgement"]], PRIVATE] = None
@@ -160,12 +147,8 @@ class HoldsOptions(NamedTuple):
     state: Literal["present", "absent"] = "present"
     exclusive: bool = False
     writer: Annotated[Optional[Literal["inventory", "task"]], PRIVATE] = None  # the role always sets it
+    writer_name: Annotated[Optional[str], PRIVATE] = None
     origin: Origin = Origin.OPERATOR
-
-    @property
-    def is_spec(self) -> bool:
-        """Whether the assignments come from a NodeSpec, signed or not."""
-        return self.complete or self.signed_spec is not None or self.node_spec in ("given", "acknowledgement")
 
 
 class SingleUnitRequest(NamedTuple):

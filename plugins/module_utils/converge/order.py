@@ -18,7 +18,7 @@ from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import CONTAINER_TOOLKIT, KERNEL_MODULES, NVIDIA_DRIVER, WITH_BOOT_ARGUMENTS, WITH_SHARED_STEP
 from ..errors import BcdError, Refused, StepFailed
-from .accepted_input import remembering_unit
+from .accepted_input import remember_unit, remembering_unit
 from .result import failed_outcome
 from .summary import UnitRequest
 from .without_gpu import fit_to_host
@@ -68,9 +68,7 @@ def reconcile_units(
     that it cannot have removed. A shared step that another unit may need too runs in the second round, in the first
     unit that reached it, because check mode cannot always predict the later unit.
     """
-    driver = _driver_settings(requests)
-    context = context._replace(units=_staying(requests), driver=driver or context.driver)
-    context = context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)), open_driver=driver.get("open"))
+    context = _with_section(context, requests)
     outcomes: dict[str, Outcome] = {}
     due = {request.unit for request in requests}
     sharing = due.intersection(WITH_SHARED_STEP)  # until their first reconcile
@@ -106,6 +104,15 @@ def reconcile_units(
     for unit in changed:
         outcomes[unit] = _fail_oscillation(outcomes[unit], sorted(changed | due))
     return outcomes
+
+
+def _with_section(context: RunContext, requests: Sequence[UnitRequest]) -> RunContext:
+    """Add what a unit may know of the others in the run. A unit's own module cannot know which tasks follow."""
+    if context.option:
+        return context
+    driver = _driver_settings(requests)
+    context = context._replace(units=_staying(requests), driver=driver or context.driver)
+    return context._replace(writes_cdi_spec=any(map(_writes_cdi_spec, requests)), open_driver=driver.get("open"))
 
 
 def _staying(requests: Sequence[UnitRequest]) -> frozenset[str]:
@@ -228,7 +235,7 @@ def _record_unselected(request: UnitRequest, outcome: Outcome, records: StateFil
         try:
             if not request.leaves and outcome.state == "converged":
                 # In this order, because the agent removes a unit that is applied but not requested.
-                records.save_requested_unit(request.unit, request.settings)
+                remember_unit(records, request.unit, request.settings)
                 records.apply(request.unit, request.settings)
             records.save_reboot_waits(request.unit, outcome.pending)
         except BcdError as error:

@@ -31,6 +31,7 @@ from ..installation import CONFIG, HELPER_SOCKET
 from ..system.packages.repository import Repository
 from ..system.systemd.model import ADMIN_UNIT_DIR
 from ..trust.allowed_sources import KEY, is_allowed_source, source_entry
+from .accepted_input import remember_origins
 from .options import Origin
 from .order import Catalog
 
@@ -82,10 +83,10 @@ class _HelperDefaults(Hook):
             return
         is_from_helper = self._is_request and settings is not None
         if is_from_helper != self._is_recorded():
-            self._records.save_accepted_input(from_helper=[self._name] if is_from_helper else [])
+            remember_origins(self._records, from_helper=[self._name] if is_from_helper else [])
 
     def _is_recorded(self) -> bool:
-        return self._name in (self._records.accepted_input().get("from_helper") or ())
+        return self._name in self._records.asked().from_helper
 
 
 class _RefuseRevokedInherited(Hook):
@@ -180,14 +181,14 @@ def _unknown_origin(
     unit: str, entry: str, is_listed: Callable[[], bool], host: Host, records: StateFiles, origin: Origin
 ) -> str:
     """Return why the agent must not use a source that may have come through the helper, and keep `own` up to date."""
-    own = records.accepted_input().get("own") or []
+    own = records.asked().own
     try:
         if entry in own or is_listed():
             return ""
     except NotKnownYet:  # check mode without root
         return ""
     if not origin.is_replay:
-        records.save_accepted_input(own=sorted([*own, entry]))
+        remember_origins(records, own=[*own, entry])
     if origin is not Origin.AGENT or not host.exists(f"{ADMIN_UNIT_DIR}/{HELPER_SOCKET}"):
         return ""
     return (
@@ -215,7 +216,7 @@ def _signing_key(host: Host) -> str | None:
 
 def _is_revoked(entry: str, is_listed: Callable[[], bool], records: StateFiles, is_replay: bool) -> bool:
     """Return whether a replay must not use the entry, and keep `listed` up to date."""
-    before = set(records.accepted_input().get("listed") or ())
+    before = set(records.asked().listed)
     try:
         after = set(before)
         if is_listed():
@@ -223,7 +224,7 @@ def _is_revoked(entry: str, is_listed: Callable[[], bool], records: StateFiles, 
         elif not is_replay:
             after.discard(entry)
         if after != before:
-            records.save_accepted_input(listed=sorted(after))
+            remember_origins(records, listed=after)
         return entry in after and not is_listed()
     except NotKnownYet:  # check mode without root
         return False

@@ -14,10 +14,11 @@ from ..engine.secret import RunContext, Secret
 from ..engine.settings import WORDS
 from ..errors import Refused
 from .options import SectionOptions
+from .policy import Policy
 
 
-def section_context(options: SectionOptions) -> RunContext:
-    """Return the context of a whole-host run. Raises Refused, without showing it, for a secret that is no string."""
+def section_context(options: SectionOptions, policy: Policy) -> RunContext:
+    """Return the context of a run. Raises Refused, without showing it, for a secret that is no string."""
     secrets = options.secrets or {}
     wrong = {name: value for name, value in secrets.items() if not (isinstance(value, str) and value.strip())}
     errors = [f"{name!r} is {_describe_type(value)}" for name, value in wrong.items()]
@@ -28,7 +29,10 @@ def section_context(options: SectionOptions) -> RunContext:
     stripped = {str(name): Secret(value.strip()) for name, value in secrets.items()}
     context = RunContext(stripped, options.node_id or "", options.site or "")
     return context._replace(
-        force_leave=options.force_leave, is_spec=options.is_spec, is_maintenance=options.ignore_rollout
+        force_leave=options.force_leave,
+        is_spec=policy.is_spec,
+        is_maintenance=options.ignore_rollout,
+        option="token" if policy.is_module else "",
     )
 
 

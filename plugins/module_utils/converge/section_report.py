@@ -33,6 +33,8 @@ class SectionRun(NamedTuple):
     rollout: Mapping[str, Any] | None = None  # an unfinished or failed rollout
     only: Sequence[str] | None = None  # the units that the pass was limited to
     kept: Collection[str] = ()  # the applied units that the pass left alone, which have no outcome
+    dropped: Collection[str] = ()  # those of them that the run's writer has set
+    others: Sequence[Mapping[str, Any]] = ()  # what other writers have set, from `list_claims`
     conditions: tuple[Condition, ...] = ()  # those of the host that belong to no unit
     settings: Mapping[str, Any] = {}  # the section's, by unit
     superseded: Sequence[str] = ()  # in a rollout's plan: the units for which the host remembers other settings
@@ -122,6 +124,8 @@ def _optional_keys(finished: SectionRun) -> dict[str, Any]:
         "health": finished.health,
         "rollout": finished.rollout,
         "unlisted": unit_names.in_order(finished.kept) or None,
+        "dropped": unit_names.in_order(finished.dropped) or None,
+        "others": list(finished.others) or None,
         "superseded": finished.superseded or None,
     }
     return {key: value for key, value in values.items() if value is not None}

@@ -74,8 +74,9 @@ def open_for_section(check_mode: bool, what: str, options: SectionOptions) -> Op
 def _concerns_units(options: SectionOptions, host: machine.Host) -> bool:
     """Return whether the section names a unit, or the host has one that the section might remove."""
     from .node_spec.desired import unit_names  # loads the code for signatures
+    from .policy import section_policy
 
-    if options.units or options.wire_units or options.known or unit_names(options):
+    if options.units or options.wire_units or section_policy(options).known or unit_names(options):
         return True
     records = StateFiles(host)
     return bool(records.applied() or records.accepted_units())

@@ -29,7 +29,6 @@ from ..engine.unit_names import (
     in_order,
 )
 from ..errors import BcdError
-from .options import SectionOptions
 from .result import render_unit
 from .summary import message_of, needs_consent
 
@@ -46,11 +45,6 @@ WAITING_BEHIND = {
 }
 
 
-def judges_waits(options: SectionOptions) -> bool:
-    """Return whether `describe_unmet` decides for a real pass with these options."""
-    return options.fail_on is None and not (options.is_spec or options.needs_control_plane or options.origin.is_replay)
-
-
 def describe_unmet(
     outcomes: Sequence[Outcome], records: StateFiles | None = None, only: Collection[str] | None = None
 ) -> str:
@@ -58,14 +52,20 @@ def describe_unmet(
 
     `records` know the reboots that units outside the pass wait for. `only` are the units that the user has selected.
     """
+    unmet = unmet_units(outcomes, records, only)
+    by_unit = {outcome.unit: outcome for outcome in outcomes}
+    return message_of(render_unit(by_unit[unit]) for unit in unmet)
+
+
+def unmet_units(outcomes: Sequence[Outcome], records: StateFiles | None, only: Collection[str] | None) -> list[str]:
+    """Return the units whose waits fail the task, in order."""
     selected = {outcome.unit: outcome for outcome in outcomes if only is None or outcome.unit in only}
     if not any(outcome.pending for outcome in selected.values()):
-        return ""
+        return []
     deferred = {outcome.unit for outcome in outcomes if _is_deferred(outcome, is_selected=outcome.unit in selected)}
     deferred |= awaiting_reboot(records) - {outcome.unit for outcome in outcomes}
     behind = deferred.union(*(WAITING_BEHIND.get(unit, ()) for unit in deferred))
-    unmet = [unit for unit in in_order(selected) if _is_unmet(selected[unit], is_behind=unit in behind)]
-    return message_of(render_unit(selected[unit]) for unit in unmet)
+    return [unit for unit in in_order(selected) if _is_unmet(selected[unit], is_behind=unit in behind)]
 
 
 def is_tolerated(wait: Pending) -> bool:

@@ -1,107 +1,86 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The one record of who set what: `writers` in asked.json.
-
-The accepted input has the merged settings and assignments of all writers, so the agent maintains them without knowing
-who set them. This record only decides what a writer's next input removes:
-
-- "spec" is a NodeSpec, signed or not. It removes whatever it lacks, and no other writer removes what it brought.
-- "fleet" is a FleetConfig. It removes its own keys and units that it lacks.
-- "inventory" is the host's variable. It removes its own keys and holds that it lacks.
-- "task" is a module, or what a play passes to a role. It removes only what it names.
-- "shared" is a task with `exclusive: false`, whose settings even `keep_units: false` and an unsigned spec spare.
-
-For each unit the record has its writers, each with the names of its entries (see units/sharing.py). An entry that none
-names belongs to the first of them in WRITERS, so a unit's only writer needs no names. A unit or a hold without a writer
-belongs to whoever lists it next.
-"""
+"""Say who has set what, and how to remove it. This is pure: the controller prints some of these lines."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from typing import Any, Union, get_args
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
-from ..engine.state_files import StateFiles
-from .options import HoldsOptions, SectionOptions, Writer
+from ..engine.asked import FLEET, INVENTORY, SHARED, SPEC, TASK, Claims, Writer, by_rank
+from ..engine.removals import removal_word
+from ..engine.unit_names import in_order
+from ..formats.text import join_first
 
-Options = Union[SectionOptions, HoldsOptions]
-Claims = dict[Writer, list[str]]  # the writers of one unit
-
-WRITERS: tuple[Writer, ...] = get_args(Writer)
-# The values of `owners` in format version 1.
-EARLIER_OWNERS: dict[str, Writer] = {"section": "inventory", "omitted": "inventory", "task": "task", "kept": "shared"}
-
-
-def writer_of(options: Options) -> Writer:
-    """Return the writer of a run's input."""
-    return "spec" if options.is_spec else options.writer or "task"
-
-
-def unit_writers(records: StateFiles) -> dict[str, Claims]:
-    """Return the writers of each accepted unit. Raises StepFailed."""
-    asked = records.accepted_input()
-    stored = asked.get("writers", {}).get("units")
-    if stored is None:
-        stored = _earlier_writers(asked, records)
-    return {unit: stored.get(unit, {}) for unit in records.accepted_units()}
+HOLDS = "holds"  # in place of a unit
+MAX_NAMES = 8
+WRITERS = {
+    SPEC: "a NodeSpec",
+    FLEET: "the FleetConfig",
+    INVENTORY: "the inventory",
+    TASK: "a task or a play",
+    SHARED: "a task with exclusive: false",
+}
+HOW_TO_REMOVE_SPECS = (
+    "Send a newer spec. If the host has left its control plane, run converge once with the extra variable "
+    "bcd_converge_take_over=true."
+)
 
 
-def _earlier_writers(asked: Mapping[str, Any], records: StateFiles) -> dict[str, Claims]:
-    """Return the writers that format version 1 has in `owners`, `from_spec` and shared.json."""
-    writers = writers_of_owners(asked.get("owners", {}))
-    for unit, shared in records.shared_settings().items():
-        claims: Claims = {"inventory": list(shared["section"]), "shared": list(shared["shared"])}
-        writers[unit] = {**writers.get(unit, {}), **{writer: names for writer, names in claims.items() if names}}
-    for unit in asked.get("from_spec", {}).get("host", {}).get("owned") or ():
-        claims = writers.setdefault(unit, {})
-        claims["spec"] = claims.pop("inventory", [])
-    return writers
+def describe_writer(writer: Writer) -> str:
+    """Return a writer as the subject of a sentence."""
+    return WRITERS.get(writer) or f"the writer {writer.partition(' ')[2]}"
 
 
-def writers_of_owners(owners: Mapping[str, str]) -> dict[str, Claims]:
-    """Return the writers for the `owners` of format version 1, which a rollout's record may have too."""
-    return {unit: {EARLIER_OWNERS[owner]: []} for unit, owner in owners.items() if owner in EARLIER_OWNERS}
+def describe_entry(name: str) -> str:
+    """Return an entry's name without the JSON of its selector. No name has a value, which may be a secret."""
+    return re.sub(r'\{"(\w+)":"?([^"}]*)"?\}', r"\1 \2", name)
 
 
-def units_of(records: StateFiles, writers: Collection[Writer]) -> list[str]:
-    """Return the accepted units that have one of these writers."""
-    return [unit for unit, claims in unit_writers(records).items() if claims.keys() & writers]
+def list_claims(units: Mapping[str, Claims], holds: Mapping[str, Writer]) -> list[dict[str, Any]]:
+    """Return the result's entries: each has a `writer`, a `unit`, and its `settings` there unless it has them all."""
+    of_holds: dict[Writer, list[str]] = {}
+    for name, writer in holds.items():
+        if not name.startswith("option "):
+            of_holds.setdefault(writer, []).append(name)
+    claims = {**{unit: units[unit] for unit in in_order(units)}, HOLDS: of_holds}
+    return [
+        {"writer": writer, "unit": unit, "settings": list(map(describe_entry, own[writer]))}
+        for unit, own in claims.items()
+        for writer in by_rank(own)
+    ]
 
 
-def writer_of_entry(records: StateFiles, unit: str, name: str) -> Writer | None:
-    """Return who has set an entry of an accepted unit, or None if the unit has no writer."""
-    claims = unit_writers(records).get(unit, {})
-    writers = [writer for writer in WRITERS if writer in claims]
-    return next((writer for writer in writers if name in claims[writer]), next(iter(writers), None))
+def describe_others(claims: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return a line for each writer in the entries of `list_claims`."""
+    parts: dict[Writer, list[str]] = {}
+    for claim in claims:
+        names = f" ({join_first(claim['settings'], MAX_NAMES)})" if claim["settings"] else ""
+        parts.setdefault(claim["writer"], []).append(claim["unit"] + names)
+    return [f"Set by {describe_writer(writer)}: {', '.join(parts[writer])}." for writer in by_rank(parts)]
 
 
-def omitted_units(records: StateFiles) -> list[str]:
-    """Return the units whose waiting change the agent leaves alone, because a later section lacks them or it failed."""
-    asked = records.accepted_input()
-    earlier = [unit for unit, owner in asked.get("owners", {}).items() if owner == "omitted"]
-    return [unit for unit in records.before_waiting() if unit in asked.get("writers", {}).get("omitted", earlier)]
+def describe_dropped(units: Iterable[str]) -> list[str]:
+    """Return a line on the units that an input has set and now lacks, if there are any."""
+    names = in_order(units)
+    if not names:
+        return []
+    removals = ", ".join(f"{unit}: {removal_word(unit)}" for unit in names)
+    return [f"No longer listed, but still on the host: {', '.join(names)}. To remove, set {removals}."]
 
 
-def units_part(records: StateFiles, new: Mapping[str, Claims], omitted: Collection[str] = ()) -> dict[str, Any]:
-    """Return the part of asked.json that has these new writers of units, to save with their settings.
-
-    A unit with new writers is no longer omitted, and one with none is forgotten.
-    """
-    units = {unit: claims for unit, claims in {**unit_writers(records), **new}.items() if claims}
-    still_omitted = sorted({*omitted, *(unit for unit in omitted_units(records) if unit not in new)})
-    return {"writers": {**records.accepted_input().get("writers", {}), "units": units, "omitted": still_omitted}}
-
-
-def hold_writers(records: StateFiles) -> dict[str, Writer]:
-    """Return the writer of each allocation that has one. Format version 1 recorded only those of complete specs."""
-    asked = records.accepted_input()
-    stored = asked.get("writers", {}).get("holds")
-    if stored is not None:
-        return dict(stored)
-    return dict.fromkeys(asked.get("from_spec", {}).get("devices", {}).get("owned") or (), "spec")
-
-
-def holds_part(records: StateFiles, writers: Mapping[str, Writer]) -> dict[str, Any]:
-    """Return the part of asked.json that has these writers of all allocations, to save with the assignments."""
-    return {"writers": {**records.accepted_input().get("writers", {}), "holds": dict(writers)}}
+def describe_cause(unit: str, names: Sequence[str], writer: Writer) -> str:
+    """Return the end of an error that another writer's entries cause."""
+    entries = join_first(list(map(describe_entry, names)), MAX_NAMES)
+    cause = f"This input does not list {entries}, which {describe_writer(writer)} has set."
+    if writer == SPEC:
+        return f"{cause} {HOW_TO_REMOVE_SPECS}"
+    module = f"the module {unit.replace('-', '_')} with state: {removal_word(unit)}"
+    if all(name.startswith("gpus ") for name in names):
+        return f"{cause} To remove all entries of gpus, set gpus: []. To remove one, give it to {module}."
+    if unit == "kernel-arguments" or any(" " in name for name in names):  # null would remove the whole list
+        return f"{cause} To remove it, give it to {module}."
+    nulls = join_first([f"{name}: null" for name in names], MAX_NAMES)
+    return f"{cause} To remove it, set {unit}: {{{nulls}}} in bcd_converge_overrides."

@@ -59,6 +59,7 @@ class ConditionEntry(TypedDict):
 
 class _OptionalUnitKeys(TypedDict, total=False):
     advice: list[str]
+    removed_settings: list[str]
     planned_gpus: list[str]  # of mig-layout in check mode
     msg: str  # after a failure, and for a wait that fails the unit's own task
     # After a failure
@@ -103,6 +104,7 @@ class SectionResult(TypedDict, total=False):
     section: SectionStatus
     superseded: list[str]
     unlisted: list[str]
+    dropped: list[str]
     secrets_needed: list[str]
     msg: str
     ansible_facts: dict[str, Any]

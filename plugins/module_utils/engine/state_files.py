@@ -9,7 +9,7 @@ Each is a JSON object with a `version` (see state_format.py), and is written onl
 * owed.json: pending follow-ups, such as running a generator, restarting a service or holding a package again.
 * tried.json: the tries that fell short in this boot, and the output of those that had no effect.
 * reboot.json: the units that wait for a reboot, the boot in which they reported it, and the waits of the boot before.
-* asked.json: the last requested configuration, which the agent maintains on a host without signed specs.
+* asked.json: the last requested configuration (asked.py), which the agent maintains on a host without signed specs.
 """
 
 from __future__ import annotations
@@ -19,37 +19,28 @@ from typing import Any
 
 from ..errors import NotKnownYet, StepFailed, Unreadable
 from ..formats import released_wording
+from .asked import SHAPE, Asked, decode, encode
 from .host import Host
 from .outcome import Pending
 from .plan import History
 from .predicted_host import PredictedHost
-from .spec_defaults import with_spec_defaults
 from .state_format import STATE, VERSION, Fields, StateFile, has_shape
 
 TEXT = (str, None)
 NUMBER = (int, None)
 
 
-def _declare(
-    name: str, shape: Fields, if_lost: str, version: int = VERSION, decode: Callable[[Fields], Fields] = dict
-) -> StateFile[Fields]:
+def _declare(name: str, shape: Fields, if_lost: str, version: int = VERSION) -> StateFile[Fields]:
     """Declare a file in which a mapping at the top may be missing, but not null."""
     empty: Fields = {key: {} for key, inner in shape.items() if isinstance(inner, dict)}
     return StateFile(
         f"{STATE}/{name}",
         is_valid=lambda fields: has_shape({**empty, **fields}, shape),
-        decode=decode,
+        decode=dict,
         encode=dict,
         if_lost=if_lost,
         version=version,
     )
-
-
-def _decode_input(fields: Fields) -> Fields:
-    """In format version 1 of asked.json, the settings of every writer had the specification's defaults."""
-    if fields["version"] == 1 and "units" in fields:
-        return {**fields, "units": with_spec_defaults(fields["units"])}
-    return dict(fields)
 
 
 APPLIED = _declare(
@@ -80,34 +71,10 @@ REBOOTS = _declare(
 )
 ACCEPTED_INPUT = _declare(
     "asked.json",
-    {
-        "units": {str: dict},
-        "limits": {str: str},
-        "writers": {"units": ({str: {str: [str]}}, None), "omitted": ([str], None), "holds": ({str: str}, None)},
-        "owners": {str: str},  # version 1
-        "newest": {str: NUMBER},
-        "newest_units": TEXT,
-        "from_spec": {str: {"generation": NUMBER, "listed": [str], "owned": ([str], None)}},
-        "listed": ([str], None),
-        "own": ([str], None),
-        "from_helper": ([str], None),
-        "numbering": ({str: [str]}, None),
-        "selections": ({str: {str: str}}, None),
-        "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
-        "devices": {
-            "assignments": ([{"allocation_id": str}], None),
-            "passthrough": ([{"gpu": str, "instance": str}], None),
-            "instances": ([dict], None),
-            "rejected": ([{"allocation_id": str, "problem": str}], None),
-            "complete": (bool, None),
-            **dict.fromkeys(("generation", "slot_count"), NUMBER),
-            **dict.fromkeys(("max_cdi_version", "signing_key", "node_id"), TEXT),
-        },
-    },
+    SHAPE,
     "the agent's disruption limit and the latest generation will be lost: converge with the latest input "
     "immediately afterwards",
     version=2,  # a program that reads only version 1 would apply other defaults, and undo a run
-    decode=_decode_input,
 )
 SHARED = _declare(  # format version 1 had the writers of single settings here; it is only read
     "shared.json",
@@ -135,9 +102,12 @@ class StateFiles:
         self._host = host
         self._cache: dict[StateFile[Fields], Fields] = {}
         self._ignored: dict[StateFile[Fields], str] = {}  # the error of each damaged file that a pass can do without
-        self._options: Callable[[str], Mapping[str, Any]] = lambda _unit: {}
+        self._asked: Asked | None = None
+        self._stored: Fields = {}  # what asked.json has, in today's shape
         self._boot: str | None = None
         self.keeps_reboots = False  # whether the pass leaves reboot.json unchanged
+        self.with_accepted: Callable[[Asked, str], Asked] | None = None  # adds what is saved with a unit's settings
+        self.if_killed: Callable[[Asked], Asked] | None = None  # takes out what must not outlast a killed run
 
     @property
     def notes(self) -> tuple[str, ...]:
@@ -236,51 +206,44 @@ class StateFiles:
 
     # The last requested configuration
 
-    def accepted_input(self) -> dict[str, Any]:
-        """Return the content of asked.json, or {} before the first pass. Raises StepFailed."""
-        return dict(self._load(ACCEPTED_INPUT))
+    def asked(self) -> Asked:
+        """Return the content of asked.json. Raises StepFailed."""
+        if self._asked is None:
+            fields = self._load(ACCEPTED_INPUT)
+            self._asked = decode(fields, self._read_shared, self.before_waiting) if fields else Asked()
+            self._stored = encode(self._asked)
+        return self._asked
+
+    def _read_shared(self) -> Fields:
+        return dict(self._read(SHARED).get("units", {}))
+
+    def save_asked(self, record: Asked) -> None:
+        """Write asked.json if its content changes. Only converge/accepted_input.py calls this. Raises StepFailed."""
+        self.asked()
+        fields = encode(self.if_killed(record) if self.if_killed else record)
+        if fields != self._stored:
+            self._save(ACCEPTED_INPUT, fields)
+        self._asked = record
+        self._stored = fields
 
     def accepted_units(self) -> dict[str, Any]:
         """Return the last accepted wire settings, by unit. Raises StepFailed."""
-        asked = self._load(ACCEPTED_INPUT)
-        return dict(asked["units"]) if "units" in asked else self.applied()
+        units = self.asked().units
+        return self.applied() if units is None else dict(units)
 
-    def shared_settings(self) -> dict[str, Any]:
-        """Return the units in shared.json. Raises StepFailed."""
-        return dict(self._read(SHARED).get("units", {}))
+    def enforced_units(self) -> dict[str, Any]:
+        """Return those of the accepted units that their writers have not dropped. Raises StepFailed."""
+        return {unit: settings for unit, settings in self.accepted_units().items() if self.asked().is_enforced(unit)}
 
     def require_readable(self) -> None:
         """Raise StepFailed, before any step, if a file that every unit updates is damaged or from a newer release."""
-        self._load(ACCEPTED_INPUT)
+        self.asked()
         self._load(REBOOTS)
-
-    def options(self, parts_for: Callable[[str], Mapping[str, Any]]) -> None:
-        """Set the function that returns, for a unit, the other keys of asked.json to save with its settings."""
-        self._options = parts_for
 
     def is_requested(self, unit: str, settings: Mapping[str, Any] | None) -> bool:
         """Return whether these settings, or None for a removal, are already saved as requested."""
-        asked = self._load(ACCEPTED_INPUT)
-        return "units" in asked and bool(asked["units"].get(unit) == settings)
-
-    def save_accepted_input(self, **parts: Any) -> None:
-        """Update top-level keys of asked.json before the first step. Raises StepFailed."""
-        first: dict[str, Any] = {"units": {}} if "units" in parts and not self.is_from_first_release() else {}
-        self._save(ACCEPTED_INPUT, {**first, **self._load(ACCEPTED_INPUT), **parts})
-
-    def is_from_first_release(self) -> bool:
-        """Return whether release 0.1.0 created asked.json. Raises StepFailed."""
-        return released_wording.is_input_of_0_1_0(self._load(ACCEPTED_INPUT))
-
-    def save_requested_unit(self, unit: str, settings: Mapping[str, Any] | None) -> None:
-        """Save a unit's requested settings, or None for a removal. A new file starts from the applied units."""
-        if self.is_requested(unit, settings):
-            return
-        asked = self._load(ACCEPTED_INPUT).get("units")
-        units = {name: saved for name, saved in (self.applied() if asked is None else asked).items() if name != unit}
-        if settings is not None:
-            units[unit] = dict(settings)
-        self.save_accepted_input(units=units, **self._options(unit))
+        units = self.asked().units
+        return units is not None and units.get(unit) == settings
 
     # Reboots
 

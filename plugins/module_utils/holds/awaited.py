@@ -55,7 +55,7 @@ def _from_plan(section: Section, observed: State, new: Sequence[Assignment]) -> 
 
 def _wanted_units(host: Host, records: StateFiles) -> dict[str, Any]:
     """Return the accepted settings by unit, with those that are left to a rollout."""
-    units = records.accepted_units()
+    units = records.enforced_units()
     if mark := read_mark(host):
         units.update({unit: change.target for unit, change in mark.units.items()})
     return {unit: settings for unit, settings in units.items() if settings is not None}

@@ -41,7 +41,7 @@ def restore_without_gpus(host: Host, records: StateFiles) -> Outcome:
 
 def restore_holds(host: Host, records: StateFiles) -> Outcome:
     """Restore the CDI specs too. If NVIDIA's spec is missing or outdated, a new one stands in for it in memory."""
-    ceiling = records.accepted_input().get("devices", {}).get("max_cdi_version") or None
+    ceiling = records.asked().devices.max_cdi_version or None
     first = _restore(host, records, ceiling, lambda observed, history: with_devices(host, observed, history))
     if first.state == "converged":
         return first

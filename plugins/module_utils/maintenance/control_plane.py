@@ -10,6 +10,7 @@ from typing import Any
 
 from ..converge.node_spec.spec_fallback import with_accepted_units
 from ..converge.options import SectionOptions
+from ..converge.policy import section_policy
 from ..engine.host import Host
 from ..engine.state_files import StateFiles
 from ..system.maintenance.rollout_plan import read_mark
@@ -21,7 +22,8 @@ def read_spec_units(options: Mapping[str, Any], host: Host) -> dict[str, Any]:
     `units` is None if they are signed. `awaits_spec` says that an earlier rollout has planned other settings.
     """
     records = StateFiles(host)
-    replay = with_accepted_units(SectionOptions(**options), host, records)
+    section = SectionOptions(**options)
+    replay = with_accepted_units(section, section_policy(section), host, records)
     if not replay.origin.is_replay:
         return {}
     mark = read_mark(host)

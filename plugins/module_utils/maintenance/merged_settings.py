@@ -8,9 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ..converge.merging import Merge
+from ..converge.option_records import from_params
 from ..converge.options import SectionOptions
-from ..converge.scope import section_merge
-from ..converge.writers import units_of
+from ..converge.policy import section_policy
+from ..engine.asked import INVENTORY, SPEC
 from ..engine.host import Host
 from ..engine.spec_defaults import with_spec_defaults
 from ..engine.state_files import StateFiles
@@ -18,11 +20,20 @@ from ..errors import Refused
 from ..units import registry
 
 
-def merged_settings(units: Mapping[str, Any], host: Host, records: StateFiles) -> dict[str, Any]:
-    """Return the settings by unit as a pass would accept them. None and invalid ones stay. Raises StepFailed."""
-    options = SectionOptions(writer="inventory", node_spec="given" if units_of(records, ["spec"]) else None)
-    if units_of(records, ("spec", "fleet")):
+def merged_settings(
+    units: Mapping[str, Any], source: Mapping[str, Any] | None, host: Host, records: StateFiles
+) -> dict[str, Any]:
+    """Return the settings by unit as a pass would accept them. None and invalid ones stay. Raises StepFailed.
+
+    `source` has the section's options that say who writes it. A NodeSpec has none.
+    """
+    options = from_params(SectionOptions, {"writer": INVENTORY} if source is None else source)
+    if not source and records.asked().units_of(SPEC):
+        options = options._replace(node_spec="given")
+    policy = section_policy(options)
+    if policy.has_spec_defaults:
         units = with_spec_defaults(units)
-    merge = section_merge(options, registry.unit, host, records)
-    merged = {unit: merge.set(unit, settings) for unit, settings in units.items()}
+    merge = Merge(policy, registry.unit, host, records)
+    removals = options.removed_settings or {}
+    merged = {unit: merge.set(unit, settings, removals.get(unit, ())) for unit, settings in units.items()}
     return {unit: units[unit] if isinstance(settings, Refused) else settings for unit, settings in merged.items()}

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from ..converge.accepted_input import remember_dropped
 from ..converge.options import Limit
 from ..converge.result import error_result
 from ..converge.session import open_host
-from ..converge.writers import units_part
 from ..engine import host as machine
 from ..engine import lease
 from ..engine.cached_host import CachedHost
@@ -111,7 +111,7 @@ def find_losses(host: Host, timeouts: Fields) -> Fields:
     return losses.find_losses(host, ReadinessTimeouts(**timeouts))._asdict()
 
 
-def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
+def check_driver(host: Host, settings: Fields, *, downloads: bool, source: Fields | None = None) -> Fields:
     from ..system.packages.downloads import live_downloads
     from ..units.container_toolkit.settings import asks_for_cdi
     from .cdi_specs import static_cdi_specs
@@ -119,7 +119,7 @@ def check_driver(host: Host, settings: Fields, *, downloads: bool) -> Fields:
     from .merged_settings import merged_settings
 
     with open_host(check_mode=not downloads, what="rollout") as (opened, records):
-        merged = merged_settings({NVIDIA_DRIVER: settings}, opened, records)
+        merged = merged_settings({NVIDIA_DRIVER: settings}, source, opened, records)
         offer = require_target(merged[NVIDIA_DRIVER], opened, records)
     downloaded = live_downloads(host)
     return {
@@ -271,8 +271,7 @@ def save_ended(host: Host, jobs: dict[str, str]) -> None:
 
 def omit_units(host: Host, units: list[str]) -> None:
     with host_lock(host, "rollout"):
-        records = StateFiles(host)
-        records.save_accepted_input(**units_part(records, {}, omitted=units))
+        remember_dropped(StateFiles(host), units)
 
 
 def change_cordoned_node(_host: Host, options: Fields) -> Fields:
@@ -317,12 +316,12 @@ def delete_memory_state(host: Host) -> Fields:
     return {"changed": bool(path)}
 
 
-def check_toolkit(_host: Host, settings: Fields) -> None:
+def check_toolkit(_host: Host, settings: Fields, source: Fields | None = None) -> None:
     from .merged_settings import merged_settings
     from .toolkit_version import require_toolkit
 
     with open_host(check_mode=False, what="rollout") as (opened, records):
-        merged = merged_settings({CONTAINER_TOOLKIT: settings}, opened, records)
+        merged = merged_settings({CONTAINER_TOOLKIT: settings}, source, opened, records)
         require_toolkit(merged[CONTAINER_TOOLKIT], opened, records)
 
 

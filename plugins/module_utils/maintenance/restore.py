@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from ..converge.accepted_input import agent_limit, is_refused
+from ..converge.accepted_input import is_refused
 from ..converge.applied import plan_applied, reconcile_applied
 from ..converge.node_spec.desired import accepted_config
 from ..converge.node_spec.gate import verify_spec
@@ -81,7 +81,7 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
     that are `unconverged`. It `is_settling` if a retry may help.
     """
     before = _earlier_unit_baselines(host, units)
-    limit = min(limit, agent_limit(records.accepted_input()), key=DISRUPTIONS.index)
+    limit = min(limit, records.asked().agent_limit, key=DISRUPTIONS.index)
 
     applied = []
     lost = []

@@ -13,8 +13,8 @@ from ..converge.options import Origin
 from ..converge.result import error_result, with_warnings
 from ..converge.root_lists import source_refusal
 from ..converge.session import open_host
-from ..converge.writers import unit_writers
 from ..engine import host as machine
+from ..engine.asked import encode_section
 from ..engine.host import Host
 from ..engine.predicted_host import PredictedHost
 from ..engine.reconcile import Goal, converge
@@ -57,6 +57,7 @@ NEEDS_ROOT = "Only root can record a rollout. Set become: true for this task."
 # The options beside `state`. The module rollout_state has only the states absent and unplanned, and sets none of them.
 DEFAULTS: dict[str, Any] = {
     "units": None,  # planned: the target of each unit, or None for a removal. unplanned: the units that stay marked
+    "source": None,  # planned: the options that say who writes the section
     "run": None,  # planned: the ID of the run
     "variables": None,  # planned: each NAME=VALUE that the host's status adds to the command of the rollout
     "reason": None,  # why the rollout failed, or a description of the planned change
@@ -204,7 +205,7 @@ def _given_up(mark: Mark, records: StateFiles) -> list[str]:
 def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records: StateFiles) -> Mark:
     """Return the mark for new targets. It keeps an earlier mark's run, and the settings from before that one."""
     units = {}
-    for unit, target in _targets(params["units"], host, records).items():
+    for unit, target in _targets(params["units"], params["source"], host, records).items():
         first = earlier.units.get(unit) or Change(target, records.accepted_units().get(unit), False)
         is_unreached = first.was_accepted or target == first.before or _is_waiting(unit, host, records)
         units[unit] = Change(target, first.before, is_unreached)
@@ -212,7 +213,9 @@ def _planned_mark(earlier: Mark, params: Mapping[str, Any], host: Host, records:
     return Mark(units, reason, earlier.run or params["run"] or "", tuple(params["variables"] or ()))
 
 
-def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -> dict[str, Any]:
+def _targets(
+    units: Mapping[str, Any] | None, source: Mapping[str, Any] | None, host: Host, records: StateFiles
+) -> dict[str, Any]:
     """Return the settings as a pass would accept them, which is with those of the other writers."""
     if units is None:
         raise Refused("The state planned needs units. Set it to the settings of each unit that is to change.")
@@ -220,7 +223,7 @@ def _targets(units: Mapping[str, Any] | None, host: Host, records: StateFiles) -
     for unit, settings in units.items():
         if unit not in ORDER or not (settings is None or isinstance(settings, Mapping)):
             raise Refused(f"Invalid units entry {unit!r}: use a unit's name with its settings, or null to remove it.")
-    return merged_settings(units, host, records)
+    return merged_settings(units, source, host, records)
 
 
 def _next_record(record: Record | None, params: Mapping[str, Any], host: Host, records: StateFiles) -> Record | None:
@@ -258,15 +261,7 @@ def _first_record(phase: str, drained: bool, last: Record | None, host: Host, re
 
 
 def _accepted_section(host: Host, records: StateFiles) -> dict[str, Any]:
-    asked = records.accepted_input()
-    newest = {part: number for part, number in asked.get("newest", {}).items() if part == "host"}
-    return {
-        "units": _reached_units(host, records),
-        "host": asked.get("host", {}),
-        "limits": asked.get("limits", {}),
-        "newest": newest,
-        "writers": unit_writers(records),
-    }
+    return encode_section(records.asked()._replace(units=_reached_units(host, records)))
 
 
 def _is_waiting(unit: str, host: Host, records: StateFiles) -> bool:

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Any
 
 from ..engine.plan import Shareable, Unit
-from ..engine.settings import strict
+from ..engine.settings import is_free_mapping, strict
 from ..engine.unit_names import CONTAINER_TOOLKIT, HUGEPAGES, NVIDIA_DRIVER
 from ..errors import Refused
 from ..nvidia.gpu import check_select
@@ -52,6 +52,29 @@ def sharing_of(unit: Unit) -> Shareable:
         first_wins=True,
         excluded=partial(_excluded, unit.name),
     )
+
+
+def selected_by(unit: Unit, part: Mapping[str, Any], entries: Mapping[str, str]) -> set[str]:
+    """Return the names of the entries that a removal's settings select. Null selects a whole key. Raises Refused."""
+    rules = sharing_of(unit)
+    present = {} if is_free_mapping(unit.fields) else rules.to_settings(entries)
+    whole = {key: present[key] for key, value in part.items() if value is None and key in present}
+    named = {
+        key: blank_nulls(value) for key, value in part.items() if value is not None or is_free_mapping(unit.fields)
+    }
+    return rules.selected({**named, **whole}, entries)
+
+
+def blank_nulls(value: Any) -> Any:
+    """Return settings with "" for each null, so that its name survives the checks."""
+    if isinstance(value, Mapping):
+        return {key: blank_nulls(item) for key, item in value.items()}
+    return "" if value is None else value
+
+
+def gpu_entry_name(entry: Mapping[str, Any]) -> str:
+    """Return how the names of the parts of an entry of `gpus` begin."""
+    return f"{GPUS} {_selector_name(entry)}"
 
 
 def _to_entries(unit: Unit, settings: Mapping[str, Any]) -> dict[str, str]:

@@ -14,8 +14,9 @@ from typing import Any, cast
 from ...module_utils.converge import summary
 from ...module_utils.converge.option_records import from_params
 from ...module_utils.converge.options import SectionOptions
+from ...module_utils.converge.policy import section_policy
 from ...module_utils.converge.result import render
-from ...module_utils.converge.success import is_tolerated, judges_waits
+from ...module_utils.converge.success import is_tolerated
 from ...module_utils.engine.outcome import Outcome, Pending
 from ...module_utils.engine.results import UnitResult
 from ...module_utils.engine.unit_names import MIG_LAYOUT, named
@@ -30,7 +31,7 @@ def fails_task(wait: Pending, params: Mapping[str, Any], *, is_plan: bool) -> bo
         return False
     if options.fail_on == "progressing":
         return True
-    return judges_waits(options) and not (is_plan or is_tolerated(wait))
+    return section_policy(options).judges_waits and not (is_plan or is_tolerated(wait))
 
 
 def with_wait(result: dict[str, Any], wait: Pending, blocked_by: Mapping[str, Any], *, fails: bool) -> dict[str, Any]:

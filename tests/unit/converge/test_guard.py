@@ -26,6 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.pki import ControlPlane
 from tests.unit.converge.guarded import MIG, STATE, UNITS, GuardedHost
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.fake_host import FakeHost, Killed
 from tests.unit.fakes.hold_host import uuids
 
@@ -160,11 +161,11 @@ def test_older_section_that_would_remove_or_repartition_is_refused(host, route, 
 
 @pytest.mark.parametrize("unit", ORDER)
 def test_older_section_adds_no_shipped_unit_that_can_take_a_gpu(unit):
-    records = StateFiles(FakeHost())
-    records.save_accepted_input(units={}, host={"generation": 10})
+    host = FakeHost()
+    edit_asked(host, units={}, host={"generation": 10})
     takes_gpus = unit in ("vfio", "nvidia-driver", "mig-layout", "gpu-sharing")
     with pytest.raises(Refused, match=f"would change {unit}") if takes_gpus else nullcontext():
-        refuse_older_section(SectionOptions(generation=9), {unit: {}}, registry.unit, records)
+        refuse_older_section(SectionOptions(generation=9), {unit: {}}, registry.unit, StateFiles(host), (), ())
 
 
 @pytest.mark.parametrize("generation", [9, None])

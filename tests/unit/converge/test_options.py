@@ -5,17 +5,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, NamedTuple, Optional
+from typing import NamedTuple, Optional
 
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import (
     argument_spec,
-    from_kept,
-    kept_part,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import (
-    KEPT,
     SectionOptions,
 )
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.program.request import result_of
@@ -24,19 +21,17 @@ from tests.unit.converge.guarded import UNITS, GuardedHost
 
 
 class Later(NamedTuple):
-    patience: Annotated[Optional[int], KEPT] = None  # noqa: UP045
-    gentle: Annotated[bool, KEPT] = True
+    patience: Optional[int] = None  # noqa: UP045
+    gentle: bool = True
     hurry: bool = False
 
 
-def test_a_declaration_gives_the_argument_spec_and_the_remembered_part():
+def test_a_declaration_gives_the_argument_spec():
     assert argument_spec(Later) == {
         "patience": {"type": "int"},
         "gentle": {"type": "bool", "default": True},
         "hurry": {"type": "bool", "default": False},
     }
-    assert kept_part(Later(3, hurry=True)) == {"patience": 3, "gentle": True}
-    assert from_kept(Later, {"patience": 3, "hurry": True, "of_a_newer_release": 1}) == Later(3)
 
 
 def test_secrets_are_no_field_of_a_request():

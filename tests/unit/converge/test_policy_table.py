@@ -26,7 +26,12 @@ pytestmark = pytest.mark.slow
 
 EARLIER = {"sysctl": {SWAP: 10}, "cpu": UNITS["cpu"], "vfio": {"gpus": [{"select": {"index": 0}}]}}
 VALUES = {"true": True, "false": False, "1": 1, "2": 2, "[vfio]": ["vfio"], "[]": [], "{}": {}, "null": None}
-SENT_BY = {"spec": {"node_spec": "given", "generation": 1}, "fleet": {"writer": "fleet"}, "task": {}}
+SENT_BY = {
+    **{f"named {name}": {"writer": "inventory", "writer_name": name} for name in "ab"},
+    "spec": {"node_spec": "given", "generation": 1},
+    "fleet": {"writer": "fleet"},
+    "task": {},
+}
 
 
 def read_table(title):

@@ -11,6 +11,7 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.accepted_input import remember_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import from_params
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import (
     SectionOptions,
@@ -32,6 +33,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import No
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds, section, status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
+from tests.unit.fakes.asked import edit_asked, read_asked
 from tests.unit.fakes.fake_host import FakeHost
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
 from tests.unit.fakes.params import HOLDS_OPTIONS, SECTION_OPTIONS
@@ -171,7 +173,7 @@ def test_the_agent_reports_the_removal_that_it_finishes(host, shelf):
     working = shelf.units["sysctl"]
     block_removal(shelf, NotReady("in use"))
     converge(host, KEPT)
-    StateFiles(host).save_requested_unit("sysctl", None)
+    remember_unit(StateFiles(host), "sysctl", None)
     assert agent_log(host) == ["host PROGRESSING: sysctl: in use (removal waiting: sysctl)"]
 
     shelf.units["sysctl"] = working
@@ -189,10 +191,7 @@ def test_a_release_is_reported_as_a_release(monkeypatch):
     plan = holds.holds_result({**HOLDS_OPTIONS, "assignments": [], "exclusive": True}, True)
     assert "  would be released: job1\n" in output.format_report(None, plan, True, False)
 
-    records = StateFiles(host)
-    records.save_accepted_input(
-        devices={**records.accepted_input()["devices"], "assignments": []}
-    )  # as a run that was killed leaves it
+    edit_asked(host, devices={**read_asked(host)["devices"], "assignments": []})  # as a run that was killed leaves it
     assert "  would be released: job1" in status.status_result()["report"]
     assert "devices: released job1" in agent_log(host)
     next_run = holds.holds_result({**HOLDS_OPTIONS, "assignments": [], "exclusive": True}, False)

@@ -26,6 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_
 from tests.unit.converge.devices.test_holds import PEM
 from tests.unit.entry.helper.helped import CONFIG, DEVICES, SECTION, UNIT, ask, stand_in
 from tests.unit.entry.helper.test_sources import DRIVER, allow
+from tests.unit.fakes.asked import read_asked
 from tests.unit.fakes.hold_host import assign, hold_host, uuids
 from tests.unit.fakes.package_sources import FINGERPRINT, UNREACHABLE
 from tests.unit.fakes.promises import converge_unit
@@ -171,7 +172,7 @@ def test_the_agent_follows_the_configured_signing_key(monkeypatch, key):
     assert run_agent(host) == ["devices CONVERGED"]
     host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
     records = StateFiles(host)
-    assert allowed_signing_key(records.accepted_input()["devices"]["signing_key"], host, records) == key
+    assert allowed_signing_key(read_asked(host)["devices"]["signing_key"], host, records) == key
 
 
 @pytest.mark.parametrize(("unit", "settings"), [(DRIVER, SETTINGS), (TOOLKIT, {"repository": MIRROR})])

@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.discovery 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory import InventoryHost, build_fleet
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.fake_host import FakeHost
 
 BUS, NODES, CPUS = "/sys/bus/pci/devices", "/sys/devices/system/node", "/sys/devices/system/cpu"
@@ -248,7 +249,7 @@ def test_a_site_can_decline_discovery():
 def test_a_new_host_is_not_taken_for_one_of_the_first_release():
     host = machine()
     for parts in ({"limits": {"sysctl": "none"}}, {"units": {}, "host": {}}):  # the order of a signed spec's first run
-        StateFiles(host).save_accepted_input(**parts)
+        edit_asked(host, **parts)
         assert not StateFiles(host).is_from_first_release()
 
 

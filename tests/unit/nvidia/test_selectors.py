@@ -9,7 +9,6 @@ import pytest
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SingleUnitRequest
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.info import info_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import unit_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
@@ -18,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.vfio.unit import UNIT as VFIO
 from tests.unit.entry.helper.helped import DEVICES, ask, stand_in
+from tests.unit.fakes.asked import edit_asked, read_asked
 from tests.unit.fakes.gres_host import Node, gres
 from tests.unit.fakes.hold_host import assign, describe, hold_host, uuids
 from tests.unit.fakes.promises import converge_unit
@@ -139,7 +139,7 @@ def test_an_index_keeps_its_gpu_beside_the_vfio_unit(monkeypatch):
     facts = info_result()["ansible_facts"]["bcd"]["gpus"]
     assert [gpu["uuid"] for gpu in facts if blocks_change({**gpu, "busy": ["a job"]}, wanted)] == [UUID]
     assert ask(NO_HOLDS, passthrough=[{"gpu": "0", "instance": "vm"}])["state"] == "converged"
-    assert StateFiles(host).accepted_input()["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
+    assert read_asked(host)["devices"]["passthrough"][0]["gpu"] == host.cards[FIRST].uuid
 
 
 def take_first_gpu(host, first_minor):
@@ -180,9 +180,7 @@ def test_a_passed_through_gpu_keeps_its_uuid_once_its_guest_has_it(monkeypatch):
     assert ask(request)["state"] == "converged"
     take_first_gpu(host, 1)
     assert ask(request)["state"] == "converged"
-    assert StateFiles(host).accepted_input()["devices"]["passthrough"] == [
-        {"gpu": host.cards[FIRST].uuid, "instance": "vm"}
-    ]
+    assert read_asked(host)["devices"]["passthrough"] == [{"gpu": host.cards[FIRST].uuid, "instance": "vm"}]
     assert ask(request, passthrough=[{"gpu": FIRST, "instance": "other"}])["reason"] == "Refused"
 
 
@@ -211,12 +209,12 @@ def three(monkeypatch):
 def test_a_guest_and_a_hold_keep_the_gpus_of_their_indexes(three, shift):
     request = {**DEVICES, "assignments": [assign("job", "2")], "passthrough": [{"gpu": "1", "instance": "vm"}]}
     assert ask(request)["bound"] == ["job"]
-    before = StateFiles(three).accepted_input()["devices"]
+    before = read_asked(three)["devices"]
     shift(three)
     result = ask(request)
     assert result["kept"] == ["job"]
     assert result["notes"] == []
-    assert StateFiles(three).accepted_input()["devices"] == before
+    assert read_asked(three)["devices"] == before
     late = ask(request, assignments=[assign("job", "2"), assign("late", SECOND)])
     assert [failure["reason"] for failure in late["failures"]] == ["overlap"]
 
@@ -300,9 +298,8 @@ def test_a_lost_card_is_noticed_beside_new_addresses_and_by_a_unit_that_comes_la
         return unit_result(unit, registry.unit, SingleUnitRequest({"gpus": [{"select": {"index": 1}, **entry}]}), False)
 
     assert apply("gpu-settings", powerLimitWatts=400)["state"] == "converged"
-    records = StateFiles(three)
-    first, second, _third = records.accepted_input()["numbering"]["gpu-settings"]
-    records.save_accepted_input(numbering={"gpu-settings": [first, second, "00000000:E0:00.0"]})
+    first, second, _third = read_asked(three)["numbering"]["gpu-settings"]
+    edit_asked(three, numbering={"gpu-settings": [first, second, "00000000:E0:00.0"]})
     lose(three, SECOND)
     results = apply("gpu-settings", powerLimitWatts=400), apply("mig-layout", layout="off")
     assert [result["state"] for result in results] == ["progressing"] * 2

@@ -10,6 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import scope
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.merging import Merge
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.policy import Policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.result import failed_outcome
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.outcome import Outcome, Pending
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
@@ -26,6 +27,7 @@ from tests.pki import ControlPlane
 from tests.unit.converge.test_root_lists import run_agent
 from tests.unit.converge.test_shared_settings import assert_quiet, play, role, task
 from tests.unit.entry.helper.helped import CONFIG, SECTION, UNIT, ask, stand_in
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.hold_host import uuids
 from tests.unit.fakes.kube_host import KubeHost
 from tests.unit.fakes.vfio_host import VfioHost
@@ -349,10 +351,9 @@ def gpu(index, **settings):
     ],
 )
 def test_a_second_task_adds_to_the_first(host, unit, first, second, merged):
-    records = StateFiles(host)
-    records.save_accepted_input(units={unit: first}, writers={"units": {unit: {"task": []}}})
+    edit_asked(host, units={unit: first}, writers={"units": {unit: {"task": []}}})
 
-    assert Merge("task", (), registry.unit, host, records).set(unit, second) == merged
+    assert Merge(Policy(), registry.unit, host, StateFiles(host)).set(unit, second) == merged
 
 
 def test_per_numa_of_one_task_never_rescales_the_pages_of_another(host):

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from contextlib import suppress
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
+from ...engine.asked import INVENTORY, NAMED, SPEC, TASK, Asked
 from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome, Pending
@@ -38,18 +38,19 @@ from ...limits import check_limits
 from ...nvidia.claims import ENV_FILES
 from ...nvidia.gpu import is_slot
 from .. import guard, summary
-from ..accepted_input import is_refused, remembering_holds
+from ..accepted_input import SaveWhenAccepted, confirm, is_refused, remember, with_generation
 from ..node_spec.agreement import agreed_devices, agreed_generation, agreed_node
 from ..node_spec.gate import apply_gate
 from ..node_spec.journal import Signing, count_dropped, of_holds, trim, visible_events
 from ..options import HoldsOptions, Origin
-from ..result import render
+from ..policy import Policy, check_names, holds_policy
+from ..result import failed_outcome, render
 from ..root_lists import accept_signing_key, allowed_signing_key
 from ..session import condition_journal
-from ..writers import holds_part, writer_of
-from .hold_writers import Merged, kept_selections, merge_holds, settle_record
+from ..writers import list_claims
+from .hold_writers import Merged, changed_names, kept_selections, merge_holds, with_merged
 from .holds_service import with_boot_service
-from .holds_success import is_predicted_to_fail, is_unmet, undone_names, without_others
+from .holds_success import is_predicted_to_fail, is_unmet, undone_names, withheld_names, without_others
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 MAX_HELPER_ENTRIES = 4096
@@ -87,11 +88,13 @@ class HoldsRun(NamedTuple):
     is_stale: bool = False  # it was refused for its generation
     is_unapplied: bool | None = None  # set for a bare spec that only acknowledged
     is_unmet: bool = False  # it fails a task that does not set `fail_on`
+    others: Sequence[Mapping[str, Any]] = ()  # in check mode, the holds of other writers, from `list_claims`
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
     """Return the options in canonical form. Raises Refused."""
     check_limits("The input of cdi_holds", options._asdict())
+    check_names(options)
     return options._replace(**normalize_options(options._asdict()))
 
 
@@ -129,7 +132,7 @@ def _options_from_spec(options: HoldsOptions, intent: Any) -> HoldsOptions:
     node_id = agreed_node(intent.node_id, options.node_id)
     assignments = agreed_devices(intent.devices, options.assignments)
     generation = agreed_generation(intent.generation, options.generation)
-    is_complete = options.complete or intent.complete
+    is_complete = holds_policy(options).is_complete or intent.complete
     assignments, rejected = split_assignments(assignments)
     spelled = normalize_options({"assignments": assignments, "signed_spec": options.signed_spec})["assignments"]
     return options._replace(
@@ -143,51 +146,72 @@ def converge_holds(options: HoldsOptions, host: Host, records: StateFiles, root:
     If `root` is false, the host is a predicted one. Raises Refused for an invalid signing key or a stale
     NodeSpec, before any hold changes.
     """
-    is_bare = options.node_spec == "acknowledgement" and options.assignments is not None
-    if is_bare and (acknowledged := _acknowledge_bare_spec(options, host, records, root)):
+    policy = holds_policy(options)
+    is_bare = policy.is_bare and options.assignments is not None
+    if is_bare and (acknowledged := _acknowledge_bare_spec(options, policy, host, records, root)):
         return acknowledged
-    return _run_pass(options, host, records, root)
+    return _run_pass(options, policy, host, records, root)
 
 
-def _acknowledge_bare_spec(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun | None:
+def _acknowledge_bare_spec(
+    options: HoldsOptions, policy: Policy, host: Host, records: StateFiles, root: bool
+) -> HoldsRun | None:
     """Return the pass that only acknowledges, or None if the spec's empty list of holds applies."""
     from ..node_spec.bare_spec import is_unapplied, only_acknowledges, unapplied_message
 
-    if not only_acknowledges(options, records):
+    if not only_acknowledges(options, policy, records):
         return None
     journal = HoldsOptions(acknowledge=options.acknowledge or [], signing_key=options.signing_key)
-    finished = _run_pass(journal._replace(origin=options.origin), host, records, root)
-    if not is_unapplied(options, records, read_observed(host)):
+    finished = converge_holds(journal._replace(origin=options.origin), host, records, root)
+    if not is_unapplied(options, policy, records, read_observed(host)):
         return finished._replace(is_unapplied=False)
     return finished._replace(is_unapplied=True, warnings=(*finished.warnings, unapplied_message(options.generation)))
 
 
-def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool) -> HoldsRun:
-    warnings: list[str] = []
-    if options.assignments is not None:
-        _admit_generation(options, records)
-    selections = Selections(lambda: records.accepted_input().get("selections") or {})
-    merged, unit = _merge(options, selections, host, records)
-    older = (
-        [] if options.assignments is None else guard.older_warnings(_as_ordered(options, merged), "devices", records)
-    )
-    if options.origin.is_replay:
+def _run_pass(options: HoldsOptions, policy: Policy, host: Host, records: StateFiles, root: bool) -> HoldsRun:
+    is_partial = options.assignments is None
+    if not is_partial:
+        _admit_generation(options, policy, records)
+    merged, unit = _merge(options, policy, host, records)
+    older = [] if is_partial else guard.older_warnings(_as_ordered(options, merged), "devices", records)
+    if policy.is_replay:
         options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
+    rounds = _RecordRounds()
+    finished = _reconcile(rounds.watching(unit), options, merged, rounds, host, records, root)
+    if is_refused(finished.outcome):
+        finished = finished._replace(is_stale=bool(older))
+    else:
+        warnings = filter(None, (*finished.warnings, merged.warning, *older))
+        finished = finished._replace(warnings=tuple(dict.fromkeys(warnings)))
+        if not (is_partial or policy.is_replay):
+            finished = _judged(finished, options, policy, host, records)
+            finished = _settled(finished, options, policy, merged, rounds, host, records)
+    is_prelude = options.state == "absent" and not policy.is_task  # see roles/releases.py
+    covers_generation = merged.options.generation == options.generation and not is_prelude
+    return _with_observed_generation(finished, options.generation if covers_generation else None, host)
+
+
+def _reconcile(
+    unit: Unit,
+    options: HoldsOptions,
+    merged: Merged,
+    rounds: _RecordRounds,
+    host: Host,
+    records: StateFiles,
+    root: bool,
+) -> HoldsRun:
+    """Apply the input of all writers, and journal and sign the events."""
     settings = wire_settings(unit.fields, merged.options._asdict())
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
     events = visible_events(host) if host.predicted else ()  # before the prediction adds any
     conditions = condition_journal(host, records)
-    if conditions:
-        warnings += conditions.recover()
-    rounds = _RecordRounds()
-    whole = converge(Goal(rounds.watching(unit), settings), host, records, options.max_disruption)
+    warnings = list(conditions.recover()) if conditions else []
+    whole = converge(Goal(unit, settings), host, records, options.max_disruption)
     whole = _with_earlier_plans(whole, rounds.plans)
     outcome = without_others(whole, merged.others, rounds.plans, rounds.failed)
     outcome = with_boot_service(outcome, rounds.last, host, records)
     warnings += outcome.warnings
-    if not is_refused(outcome):
-        warnings += filter(None, (merged.warning, *older))
     if not host.predicted:
         if not is_refused(outcome):
             _sign_events(signing, options, host, records)
@@ -198,32 +222,23 @@ def _run_pass(options: HoldsOptions, host: Host, records: StateFiles, root: bool
         events, note = _trimmed_events(rounds.first, host)
         if note:
             outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
-    generation = merged.options.generation
-    finished = HoldsRun(
+    return HoldsRun(
         outcome,
         partial=options.assignments is None,
         first=rounds.first,
         last=rounds.last,
-        events=signing.allowed(events) if root else _unjournaled_events(outcome, generation),
+        events=signing.allowed(events) if root else _unjournaled_events(outcome, merged.options.generation),
         root=root,
         signed=signing.done,
         unsigned=signing.error,
         dropped=count_dropped(host),
         warnings=tuple(dict.fromkeys(warnings)),
-        is_stale=bool(older) and is_refused(outcome),
     )
-    if not (finished.partial or options.origin.is_replay or is_refused(outcome)):
-        finished = _judged(finished, options, host, records)
-        _settle(finished, options, merged, rounds, host, records)
-    is_prelude = options.state == "absent" and options.writer == "inventory"  # see roles/releases.py
-    if generation != options.generation or is_prelude:  # this outcome does not cover that generation's holds
-        generation = None
-    return _with_observed_generation(finished, generation, host)
 
 
-def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: StateFiles) -> HoldsRun:
+def _judged(finished: HoldsRun, options: HoldsOptions, policy: Policy, host: Host, records: StateFiles) -> HoldsRun:
     """Decide whether the pass fails a task that does not set `fail_on`."""
-    if options.fail_on is not None or options.is_spec:
+    if not policy.judges_waits:
         return finished
     outcome = finished.outcome
     if finished.root and host.predicted:
@@ -232,35 +247,52 @@ def _judged(finished: HoldsRun, options: HoldsOptions, host: Host, records: Stat
         outcome = outcome._replace(pending=(*outcome.pending, Pending("NotReady", NOT_COMPARED)))
         return finished._replace(outcome=outcome, is_unmet=True)
     return finished._replace(
-        is_unmet=bool(finished.unsigned) or is_unmet(outcome, options, finished.last, host, records)
+        is_unmet=bool(finished.unsigned) or is_unmet(outcome, options, policy, finished.last, host, records)
     )
 
 
-def _settle(
-    finished: HoldsRun, options: HoldsOptions, merged: Merged, rounds: _RecordRounds, host: Host, records: StateFiles
-) -> None:
+def _settled(
+    finished: HoldsRun,
+    options: HoldsOptions,
+    policy: Policy,
+    merged: Merged,
+    rounds: _RecordRounds,
+    host: Host,
+    records: StateFiles,
+) -> HoldsRun:
     """Update the record under the pass's lock, so that the agent never binds an assignment whose task has failed."""
-    if host.predicted or not merged.writers:
-        return
+    if host.predicted:
+        others = {name: writer for name, writer in merged.writers.items() if name in merged.others}
+        return finished._replace(others=[it for it in list_claims({}, others) if not policy.is_own(it["writer"])])
+    if not merged.writers:
+        return finished
     undone: set[str] = set()
-    if writer_of(options) == "task":
+    if policy.is_task:
         fails = finished.is_unmet or options.fail_on == "progressing"
         undone = undone_names(finished.outcome, options, finished.last, rounds.failed, fails)
-    with suppress(StepFailed):  # the pass has reported that it cannot write the file
-        settle_record(merged, undone, finished.last.held if finished.last else merged.writers, records)
+        if fails and undone >= {entry["allocation_id"] for entry in options.assignments or ()}:
+            undone |= {name for name in changed_names(merged) if name.startswith("option ")}  # they served no hold
+    held = finished.last.held if finished.last else None
+    try:
+        confirm(records, lambda asked: with_merged(asked, merged, undone, held))
+    except StepFailed as error:
+        failed = failed_outcome(finished.outcome.unit, error)
+        outcome = finished.outcome._replace(state=failed.state, failure=finished.outcome.failure or failed.failure)
+        return finished._replace(outcome=outcome, is_unmet=policy.judges_waits)
+    return finished
 
 
-def _admit_generation(options: HoldsOptions, records: StateFiles) -> None:
+def _admit_generation(options: HoldsOptions, policy: Policy, records: StateFiles) -> None:
     """Record a NodeSpec's generation. Raises Refused if a control plane's earlier specs do not allow the input."""
-    if not guard.may_have_control_plane(options, records):
+    if not guard.may_have_control_plane(policy, records):
         return
     from ..node_spec.generations import admit_holds
     from ..node_spec.spec_record import admit
 
-    if guard.is_ordered_by_node(options):
+    if guard.is_ordered_by_node(options, policy):
         admit_holds(options, records)
     entries = [*(options.assignments or ()), *(options.rejected or ())]
-    admit("devices", [str(entry.get("allocation_id")) for entry in entries], options, records)
+    admit("devices", [str(entry.get("allocation_id")) for entry in entries], options, policy, records)
 
 
 def _sign_events(signing: Signing, options: HoldsOptions, host: Host, records: StateFiles) -> None:
@@ -298,14 +330,15 @@ def _resolved(options: HoldsOptions, host: Host, selections: Selections) -> Hold
     return options._replace(passthrough=resolve_passthrough(options.passthrough, host, selections))
 
 
-def _merge(options: HoldsOptions, selections: Selections, host: Host, records: StateFiles) -> tuple[Merged, Unit]:
+def _merge(options: HoldsOptions, policy: Policy, host: Host, records: StateFiles) -> tuple[Merged, Unit]:
     """Return the input of all writers, and the unit that applies it, or else reports why the input is not accepted."""
     if options.assignments is None:
         return Merged(options), ACKNOWLEDGEMENT
+    selections = Selections(lambda: records.asked().selections)
     options = _resolved(options, host, selections)
     try:
         held = read_holds(host, host.uid() == 0)
-        merged = merge_holds(options, held, records)
+        merged = merge_holds(options, policy, held, records)
         _refuse_too_many(merged.options, held)
     except BcdError as error:
         return Merged(options), UNIT._replace(check=partial(_raise, error))
@@ -316,9 +349,32 @@ def _merge(options: HoldsOptions, selections: Selections, host: Host, records: S
     unit = unit.with_hook(_AwaitUnits(host, records))
     if host.predicted:
         return merged, unit
-    writers = {} if options.origin.is_replay else holds_part(records, merged.writers)
-    resets = guard.resets_generation(options)
-    return merged, remembering_holds(unit, merged.options, resets, records, selections, **writers)
+    return merged, unit.with_hook(SaveWhenAccepted(partial(_accept, options, policy, merged, selections, records)))
+
+
+def _accept(
+    options: HoldsOptions,
+    policy: Policy,
+    merged: Merged,
+    selections: Selections,
+    records: StateFiles,
+    plan: Plan | None,
+) -> None:
+    """Remember the input before its first step. A killed task leaves only the releases that nothing withholds."""
+    chosen: dict[str, Mapping[str, str]] = dict(selections.current)
+    if policy.is_replay:  # it has the GPUs in place of the selectors that were resolved
+        chosen = {**selections.earlier(), **chosen}
+    if policy.is_task and not policy.is_replay:
+        releases = merged.earlier.keys() - merged.others if plan is None else withheld_names(plan.pending)
+        undone = changed_names(merged).union(releases) - merged.others
+        records.if_killed = lambda asked: with_merged(asked, merged, undone)
+
+    def edit(asked: Asked) -> Asked:
+        asked = with_generation(asked, "devices", merged.options.generation, resets=guard.resets_generation(options))
+        accepted = with_merged(asked._replace(selections=chosen), merged)
+        return asked._replace(devices=accepted.devices, selections=chosen) if policy.is_replay else accepted
+
+    remember(records, edit)
 
 
 def _raise(error: BcdError, _given: dict[str, Any]) -> NoReturn:
@@ -350,7 +406,7 @@ def _check(
     section = check_assignments(given)
     if guard.is_older(ordered, "devices", records):
         guard.refuse_older_holds(ordered, held, records)
-    section = section._replace(from_spec=merged.written_by("spec"), guarded=merged.written_by("inventory", "task"))
+    section = section._replace(from_spec=merged.written_by(SPEC), guarded=merged.written_by(INVENTORY, NAMED, TASK))
     has_slots = any(is_slot(device.id) for entry in section.assignments for device in entry.devices)
     return section._replace(replicas=_replicas(records)) if has_slots and "slot_count" not in given else section
 
@@ -506,6 +562,8 @@ def report(finished: HoldsRun) -> dict[str, Any]:
         result["journal"] = {"waiting": len(finished.events), "dropped": finished.dropped}
     if finished.agent is not None:
         result["agent"] = finished.agent
+    if finished.others:
+        result["others"] = list(finished.others)
     if finished.is_unapplied is not None:
         result["unapplied"] = finished.is_unapplied
     if not finished.partial:

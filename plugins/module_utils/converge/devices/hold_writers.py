@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Merge one writer's assignments into those that the host has accepted from all. writers.py has the rules.
+"""Merge one writer's assignments into those that the host has accepted from all. policy.py has the rules.
 
 The input is split into named entries: an allocation, a passed-through GPU, a virtual machine, or one of the other
 options. An entry belongs to the writer that listed it last, and one from an earlier release to nobody. A hold keeps its
@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
+from ...engine.asked import INVENTORY, SPEC, Asked, KeptHolds, Writer, to_kept
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...errors import Refused
@@ -20,9 +21,9 @@ from ...formats.text import join_first
 from ...holds.assignment import ALLOCATION, FIELDS, Assignment, check, passthrough_name
 from ...holds.edits import changed_keys
 from ...holds.state import Held
-from ..option_records import from_kept, kept_part
-from ..options import HoldsOptions, Writer
-from ..writers import hold_writers, holds_part, writer_of
+from ..accepted_input import with_holds
+from ..options import HoldsOptions
+from ..policy import Policy, includes
 
 LISTS: dict[str, Callable[[Mapping[str, Any]], str]] = {
     "assignments": lambda entry: entry["allocation_id"],
@@ -44,6 +45,9 @@ class Entry(NamedTuple):
         return self.option in ("assignments", "rejected")
 
 
+Entries = dict[str, Entry]
+
+
 class Merged(NamedTuple):
     """The options of all writers, and the writer of each entry and of each hold that is leaving.
 
@@ -58,57 +62,67 @@ class Merged(NamedTuple):
     earlier_writers: Mapping[str, Writer] = {}
     warning: str = ""
 
-    def written_by(self, *writers: Writer) -> frozenset[str]:
-        """Return the names that these writers have."""
-        return frozenset(name for name, writer in self.writers.items() if writer in writers)
+    def written_by(self, *kinds: str) -> frozenset[str]:
+        """Return the names that writers of these kinds have."""
+        return frozenset(name for name, writer in self.writers.items() if includes(kinds, [writer]))
 
 
-def merge_holds(options: HoldsOptions, held: Mapping[str, Held], records: StateFiles) -> Merged:
+def merge_holds(options: HoldsOptions, policy: Policy, held: Mapping[str, Held], records: StateFiles) -> Merged:
     """Return the input with what other writers keep. Its aliases must be resolved. Raises Refused."""
-    if options.origin.is_replay and options.signed_spec is None:
-        return Merged(options, hold_writers(records))
-    given = _checked_entries(options)
-    if options.is_spec:  # its other options come from the role's variables
-        writers: dict[str, Writer] = {name: "spec" if entry.is_hold else "inventory" for name, entry in given.items()}
-        return Merged(options, {**writers, **dict.fromkeys(held, "spec")})
+    asked = records.asked()
+    if policy.is_replay and not policy.is_signed:
+        return Merged(options, asked.hold_writers)
+    given = _checked_entries(options, policy)
+    if policy.is_spec:  # its other options come from the role's variables
+        writers = {name: SPEC if entry.is_hold else INVENTORY for name, entry in given.items()}
+        return Merged(options, {**writers, **dict.fromkeys(held, SPEC)})
 
-    accepted = from_kept(HoldsOptions, records.accepted_input().get("devices", {}))
-    earlier, earlier_writers = _read_entries(accepted, held, records)
-    of_spec = {name for name in earlier if earlier_writers.get(name) == "spec"}
-    protected = set() if options.take_over else of_spec
+    earlier = _read_entries(asked, held)
+    protected = {name for name in earlier if asked.hold_writers.get(name) == SPEC and not policy.takes_over}
     _refuse_changes(options, given, {name: earlier[name] for name in protected})
-    removed = _removed_names(options, given, earlier, earlier_writers, held) - protected
     if options.state == "absent":
+        removed = {name for name, entry in given.items() if entry.option in LISTS} - protected
         given = {name: entry for name, entry in given.items() if entry.option not in LISTS}
     else:
-        removed |= of_spec - protected
+        removed = _replaced_names(policy, earlier, asked.hold_writers, held) - protected
     own = {name: entry for name, entry in given.items() if name not in protected}
-    entries = {name: entry for name, entry in earlier.items() if name not in removed}
-    # An inventory's order decides between its own holds. A task's holds queue behind those that are there.
-    entries = {**own, **entries, **own} if options.writer == "inventory" else {**entries, **own}
-    entries = {name: entries[name] for name in sorted(entries, key=lambda name: name not in protected)}
-    writers = {**earlier_writers, **dict.fromkeys((*own, *removed), writer_of(options))}
-
-    merged = _with_entries(options, entries)
-    if protected:
-        merged = merged._replace(generation=accepted.generation, complete=accepted.complete)
-    elif options.generation is None and entries.keys() - own.keys():
-        merged = merged._replace(generation=accepted.generation)
+    entries = _in_order(own, {name: earlier[name] for name in earlier if name not in removed}, protected, policy)
+    writers = {**asked.hold_writers, **dict.fromkeys((*own, *removed), policy.writer)}
     return Merged(
-        merged,
-        {name: writer for name, writer in writers.items() if name in entries or name in held},
+        _with_generation(_with_entries(options, entries), asked.devices, protected, entries.keys() - own.keys()),
+        _of_present(writers, entries, held),
         frozenset({*entries, *held} - {*given, *removed}),
         earlier,
-        earlier_writers,
-        _kept_warning(options, protected - given.keys(), [name for name in held if name not in writers]),
+        asked.hold_writers,
+        _kept_warning(policy, protected - given.keys(), set(held) - writers.keys()),
     )
 
 
-def _checked_entries(options: HoldsOptions) -> dict[str, Entry]:
+def _in_order(own: Entries, others: Entries, protected: Collection[str], policy: Policy) -> Entries:
+    """An inventory's order decides between its own holds. A task's holds queue behind those that are there."""
+    entries = {**others, **own} if policy.is_task else {**own, **others, **own}
+    return {name: entries[name] for name in sorted(entries, key=lambda name: name not in protected)}
+
+
+def _with_generation(
+    merged: HoldsOptions, accepted: KeptHolds, protected: Collection[str], inherited: Collection[str]
+) -> HoldsOptions:
+    if protected:
+        return merged._replace(generation=accepted.generation, complete=accepted.complete)
+    if merged.generation is None and inherited:
+        return merged._replace(generation=accepted.generation)
+    return merged
+
+
+def _of_present(writers: Mapping[str, Writer], entries: Entries, held: Collection[str]) -> dict[str, Writer]:
+    return {name: writer for name, writer in writers.items() if name in entries or name in held}
+
+
+def _checked_entries(options: HoldsOptions, policy: Policy) -> Entries:
     """Check the input by itself, so that an error has its own positions. Raises Refused."""
     checked = options
     if options.state == "absent":
-        if options.is_spec:
+        if policy.is_spec:
             raise Refused("A NodeSpec takes no state: absent. It releases every hold that it lacks.")
         for entry in options.assignments or ():
             if not ALLOCATION.fullmatch(str(entry.get("allocation_id") or "")):
@@ -119,39 +133,29 @@ def _checked_entries(options: HoldsOptions) -> dict[str, Entry]:
     return _to_entries(options)
 
 
-def _read_entries(
-    accepted: HoldsOptions, held: Mapping[str, Held], records: StateFiles
-) -> tuple[dict[str, Entry], dict[str, Writer]]:
-    """Return the accepted entries, with one for each hold that the record lacks, and their writers."""
-    entries = _to_entries(accepted)
-    writers = hold_writers(records)
-    if accepted.complete and not writers:  # release 1.3.0 did not record what a spec had brought
-        writers = {name: "spec" for name, entry in entries.items() if entry.is_hold}
+def _read_entries(asked: Asked, held: Mapping[str, Held]) -> Entries:
+    """Return the accepted entries, with one for each hold that the record lacks."""
+    entries = _to_entries(asked.devices)
     for name, hold in held.items():
-        if name not in entries and name not in writers and not hold.error:
+        if name not in entries and name not in asked.hold_writers and not hold.error:
             entries[name] = Entry("assignments", _to_assignment(hold))
-    return entries, writers
+    return entries
 
 
-def _removed_names(
-    options: HoldsOptions,
-    given: Mapping[str, Entry],
-    earlier: Mapping[str, Entry],
-    writers: Mapping[str, Writer],
-    held: Collection[str],
-) -> set[str]:
+def _replaced_names(policy: Policy, earlier: Entries, writers: Mapping[str, Writer], held: Collection[str]) -> set[str]:
     """Return the entries and holds that go, unless the input lists them or a NodeSpec has brought them."""
-    if options.state == "absent":
-        return {name for name, entry in given.items() if entry.option in LISTS}
-    if options.exclusive:
+    if policy.is_exclusive:
         return {*earlier, *held}
-    if options.writer != "inventory":
-        return set()
+    names = {
+        name for name, writer in writers.items() if policy.replaces(writer) and (writer != SPEC or name in earlier)
+    }
+    if policy.writer != INVENTORY:
+        return names
     never_bound = {name for name, entry in earlier.items() if entry.is_hold}.difference(held, writers)
-    return never_bound.union(name for name, writer in writers.items() if writer == "inventory")
+    return names | never_bound
 
 
-def _refuse_changes(options: HoldsOptions, given: Mapping[str, Entry], of_spec: Mapping[str, Entry]) -> None:
+def _refuse_changes(options: HoldsOptions, given: Entries, of_spec: Entries) -> None:
     names = [name for name in given if name in of_spec]
     if options.state == "present":
         names = [name for name in names if _differs(given[name], of_spec[name])]
@@ -172,21 +176,22 @@ def _parse(entry: Entry) -> Assignment:
     return check(wire_settings(FIELDS, {"assignments": [entry.value]})).assignments[0]
 
 
-def _kept_warning(options: HoldsOptions, of_spec: Collection[str], unowned: Collection[str]) -> str:
-    if options.exclusive and of_spec:
+def _kept_warning(policy: Policy, of_spec: Collection[str], unowned: Collection[str]) -> str:
+    if policy.is_exclusive and of_spec:
         return (
             f"Keeping the holds of a NodeSpec: {join_first(sorted(of_spec), 5)}. To release them, send a newer spec. "
             "If the host has left its control plane, set take_over for one run."
         )
-    if options.writer == "inventory" and unowned:
+    if policy.writer == INVENTORY and unowned:
+        names = join_first(sorted(unowned), 5)
         return (
-            f"Keeping the holds that an earlier release bound, and no input has listed since: {join_first(unowned, 5)}"
+            f"Keeping the holds that an earlier release bound, and no input has listed since: {names}"
             ". Run the play that lists them, or release them with cdi_holds and state: absent."
         )
     return ""
 
 
-def _to_entries(options: HoldsOptions) -> dict[str, Entry]:
+def _to_entries(options: HoldsOptions | KeptHolds) -> dict[str, Entry]:
     values = options._asdict()
     entries = {name(item): Entry(option, item) for option, name in LISTS.items() for item in values[option] or ()}
     others = {f"option {option}": Entry(option, values[option]) for option in OTHER_OPTIONS}
@@ -224,8 +229,18 @@ def kept_selections(merged: Merged, earlier: Mapping[str, Mapping[str, str]]) ->
     return {key: dict(gpus) for key, gpus in earlier.items() if key.rpartition(" ")[0] in owners}
 
 
-def settle_record(merged: Merged, undone: Collection[str], held: Collection[str], records: StateFiles) -> None:
-    """Forget the writers of released holds, and give the `undone` names their earlier entries. Raises StepFailed."""
+def changed_names(merged: Merged) -> set[str]:
+    """Return the entries that the run adds or edits."""
+    return {name for name, entry in _to_entries(merged.options).items() if merged.earlier.get(name) != entry}
+
+
+def with_merged(
+    asked: Asked, merged: Merged, undone: Collection[str] = (), held: Collection[str] | None = None
+) -> Asked:
+    """Return the record with the run's input, in which the `undone` names have their earlier entries.
+
+    With `held`, the writers of released holds are forgotten.
+    """
     entries = _to_entries(merged.options)
     writers = dict(merged.writers)
     for name in undone:
@@ -236,7 +251,6 @@ def settle_record(merged: Merged, undone: Collection[str], held: Collection[str]
         writers.pop(name, None)
         if name in merged.earlier_writers:
             writers[name] = merged.earlier_writers[name]
-    parts = holds_part(records, {name: writer for name, writer in writers.items() if name in entries or name in held})
-    if undone:
-        parts["devices"] = kept_part(_with_entries(merged.options, entries))
-    records.save_accepted_input(**parts)
+    options = _with_entries(merged.options, entries) if undone else merged.options
+    present = writers if held is None else _of_present(writers, entries, held)
+    return with_holds(asked, to_kept(KeptHolds, options._asdict()), present)

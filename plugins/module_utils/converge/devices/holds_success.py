@@ -15,8 +15,8 @@ from ...engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_
 from ...errors import BcdError
 from ...holds.assignment import HOLD
 from ...holds.state import BOUND, EDIT, State
-from ..accepted_input import agent_limit
 from ..options import ANY_DISRUPTION, HoldsOptions
+from ..policy import Policy
 from ..success import WAITING_BEHIND, awaiting_reboot
 
 NEEDED_UNITS = (CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO)
@@ -35,9 +35,7 @@ def without_others(outcome: Outcome, others: Collection[str], plans: Sequence[Pl
     messages += [wait.message for wait in outcome.pending if owner_of(wait.group) in others]
     if outcome.failure and failed and all(owner_of(group) in others for group in failed):
         messages.append(outcome.failure.message)
-        actions = {step.action for plan in plans for step in plan.steps if step.group in failed}
-        steps = tuple(step for step in outcome.steps if step.done or step.action not in actions)
-        outcome = outcome._replace(failure=None, steps=steps)
+        outcome = _without_failed_steps(outcome, plans, failed)
     if not messages:
         return outcome
     warnings = tuple(f"A hold that this input does not list is not in effect. {message}" for message in messages)
@@ -49,12 +47,19 @@ def without_others(outcome: Outcome, others: Collection[str], plans: Sequence[Pl
     )
 
 
-def is_unmet(outcome: Outcome, options: HoldsOptions, last: State | None, host: Host, records: StateFiles) -> bool:
+def _without_failed_steps(outcome: Outcome, plans: Sequence[Plan], failed: Collection[str]) -> Outcome:
+    actions = {step.action for plan in plans for step in plan.steps if step.group in failed}
+    steps = tuple(step for step in outcome.steps if step.done or step.action not in actions)
+    return outcome._replace(failure=None, steps=steps)
+
+
+def is_unmet(
+    outcome: Outcome, options: HoldsOptions, policy: Policy, last: State | None, host: Host, records: StateFiles
+) -> bool:
     """Return whether a real pass fails a task that does not set `fail_on`."""
     if outcome.failure or outcome.extra_results.get("failures"):
         return True
-    is_module = options.writer is None
-    if is_module and any(entry["binding"] == HOLD for entry in _unbound(options, last)):
+    if policy.is_module and any(entry["binding"] == HOLD for entry in _unbound(options, last)):
         return True  # the next task would start its container
     waits = [wait for wait in outcome.pending if not wait.by_release]
     if any(wait.reason == "Busy" for wait in waits):
@@ -79,11 +84,12 @@ def undone_names(
     listed = {entry["allocation_id"] for entry in options.assignments or () if options.state == "present"}
     names.update(entry["allocation_id"] for entry in _unbound(options, last))
     names.update(listed.intersection(map(owner_of, failed)))
-    return names.union(owner_of(wait.group) for wait in outcome.pending if _withholds_change(wait))
+    return names | withheld_names(outcome.pending)
 
 
-def _withholds_change(wait: Pending) -> bool:
-    return wait.reason == "Busy" or wait.group.startswith(f"{EDIT} ")
+def withheld_names(waits: Sequence[Pending]) -> set[str]:
+    """Return the entries whose bind, edit or release waits for a workload."""
+    return {owner_of(wait.group) for wait in waits if wait.reason == "Busy" or wait.group.startswith(f"{EDIT} ")}
 
 
 def _unbound(options: HoldsOptions, last: State | None) -> list[dict[str, str]]:
@@ -99,7 +105,7 @@ def _has_deferred_units(host: Host, records: StateFiles) -> bool:
 
     try:
         deferred = awaiting_reboot(records)
-        if agent_limit(records.accepted_input()) != ANY_DISRUPTION:
+        if records.asked().agent_limit != ANY_DISRUPTION:
             deferred.update(records.before_waiting())
         if mark := read_mark(host):
             deferred.update(mark.units)

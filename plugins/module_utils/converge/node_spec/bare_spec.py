@@ -12,32 +12,33 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ...engine.asked import SECTIONS
 from ...engine.codes import ONLY_ACKNOWLEDGED
 from ...engine.state_files import StateFiles
 from ..options import HoldsOptions
+from ..policy import Policy
 from ..summary import PROGRESSING
-from ..writers import units_of
 from .generations import newest_of_node
 from .spec_record import read_record
 
 
-def only_acknowledges(options: HoldsOptions, records: StateFiles) -> bool:
+def only_acknowledges(options: HoldsOptions, policy: Policy, records: StateFiles) -> bool:
     """Return whether a bare spec leaves the holds alone. On a node without units, a new generation releases them."""
-    has_units = units_of(records, ("spec", "fleet", "inventory"))
-    return bool(has_units) or _is_removing_units(options, records) or _generation_has_holds(options, records)
+    has_units = records.asked().units_of(*SECTIONS)
+    return bool(has_units) or _is_removing_units(policy, records) or _generation_has_holds(options, policy, records)
 
 
-def is_unapplied(options: HoldsOptions, records: StateFiles, holds_generation: int | None) -> bool:
+def is_unapplied(options: HoldsOptions, policy: Policy, records: StateFiles, holds_generation: int | None) -> bool:
     """Return whether a bare spec may ask for removals that are still to do. `holds_generation` is the observed one."""
     generation = options.generation or 0
     newest = newest_of_node(records)
     if generation != newest:
         return generation > newest
-    if _generation_has_holds(options, records):
+    if _generation_has_holds(options, policy, records):
         return False
-    if _is_removing_units(options, records) and records.generation() != generation:
+    if _is_removing_units(policy, records) and records.generation() != generation:
         return True
-    has_begun_releases = read_record("devices", options, records).generation == generation
+    has_begun_releases = read_record("devices", policy, records).generation == generation
     return has_begun_releases and holds_generation != generation
 
 
@@ -74,12 +75,12 @@ def with_waiting_section(result: Mapping[str, Any], generation: int | None) -> d
     }
 
 
-def _is_removing_units(options: HoldsOptions, records: StateFiles) -> bool:
-    units = read_record("host", options, records)
+def _is_removing_units(policy: Policy, records: StateFiles) -> bool:
+    units = read_record("host", policy, records)
     unlisted = set(units.owned).difference(units.listed)
     return bool(unlisted or records.applied().keys() - records.accepted_units().keys())
 
 
-def _generation_has_holds(options: HoldsOptions, records: StateFiles) -> bool:
-    holds = read_record("devices", options, records)
+def _generation_has_holds(options: HoldsOptions, policy: Policy, records: StateFiles) -> bool:
+    holds = read_record("devices", policy, records)
     return bool(holds.listed) and holds.generation == options.generation

@@ -157,12 +157,12 @@ class ConditionJournal:
         return [note] if note else []
 
     def _body(self, condition: Mapping[str, str], number: int) -> str:
-        asked = self._records.accepted_input()
+        asked = self._records.asked()
         signed = accepted_spec.parse(self._host.read(accepted_spec.ACCEPTED_STATE_FILE)).node_id
         message = as_valid_utf8(condition["message"]).encode()[:MESSAGE_BYTES].decode("utf-8", "ignore")
         body = {
             "type": CONDITION_CHANGED,
-            "node_id": signed or asked.get("devices", {}).get("node_id") or asked.get("host", {}).get("node_id") or "",
+            "node_id": signed or asked.devices.node_id or asked.host.node_id or "",
             "hostname": (self._host.read(HOSTNAME) or "").strip(),
             "boot_id": self._host.boot_id(),
             "time": self._host.time(),

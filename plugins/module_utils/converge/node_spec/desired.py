@@ -16,9 +16,7 @@ from ...errors import Refused
 from ...formats.coercion import to_list
 from ...trust.config import MANAGED_OUTSIDE, is_config_empty, manages_units, read_pins
 from ...trust.envelope import parse_desired_state, parse_envelope
-from ..accepted_input import agent_limit
 from ..exit_status import UsageError
-from ..option_records import from_kept
 from ..options import HoldsOptions, Origin, SectionOptions
 
 SECTIONS = ("host", "devices")
@@ -91,14 +89,12 @@ def accepted_config(host: Host) -> Sections:
 
 def _accepted_sections(host: Host) -> Sections:
     records = StateFiles(host)
-    accepted = records.accepted_input()
-    section = from_kept(SectionOptions, accepted.get("host", {}))._replace(
-        max_disruption=agent_limit(accepted), origin=Origin.AGENT
-    )
-    holds = from_kept(HoldsOptions, accepted.get("devices", {}))._replace(origin=Origin.AGENT)
+    asked = records.asked()
+    section = SectionOptions(**asked.host._asdict())._replace(max_disruption=asked.agent_limit, origin=Origin.AGENT)
+    holds = HoldsOptions(**asked.devices._asdict(), origin=Origin.AGENT)
     memory = _required_spec_record(host)
     if memory is None:
-        units = accepted.get("units", records.applied() or None)
+        units = None if asked.units is None and not records.applied() else records.enforced_units()
         why = (
             "This host has no accepted configuration yet."
             if units is None and holds.assignments is None

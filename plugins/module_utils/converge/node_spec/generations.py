@@ -17,7 +17,7 @@ from typing import Any
 
 from ...engine.state_files import StateFiles
 from ...errors import Refused, StaleGeneration
-from ..accepted_input import newest_generation, remember_generation
+from ..accepted_input import remember_generation
 from ..options import HoldsOptions, SectionOptions
 
 
@@ -28,16 +28,16 @@ def admit_units(options: SectionOptions, units: Mapping[str, Any], records: Stat
     for as long as that has the same units.
     """
     newest = newest_of_node(records)
-    if options.ignore_rollout and records.accepted_input().get("newest_units") == _digest(newest, units):
+    if options.ignore_rollout and records.asked().newest_units == _digest(newest, units):
         options = options._replace(generation=max(newest, options.generation or 0))
     generation = _current_generation(options, records)
-    remember_generation("host", generation, records, newest_units=_digest(generation, units))
+    remember_generation(records, "host", generation, _digest(generation, units))
     return options
 
 
 def admit_holds(options: HoldsOptions, records: StateFiles) -> None:
     """Record the assignments' generation. Raises Refused."""
-    remember_generation("devices", _current_generation(options, records), records)
+    remember_generation(records, "devices", _current_generation(options, records))
 
 
 def _current_generation(options: SectionOptions | HoldsOptions, records: StateFiles) -> int:
@@ -54,7 +54,7 @@ def _current_generation(options: SectionOptions | HoldsOptions, records: StateFi
 
 def newest_of_node(records: StateFiles) -> int:
     """Return the newest generation that either section has received, or 0."""
-    return max(newest_generation(records.accepted_input(), part) or 0 for part in ("host", "devices"))
+    return max(records.asked().newest.values(), default=0)
 
 
 def _digest(generation: int, units: Mapping[str, Any]) -> str:

@@ -9,19 +9,20 @@ from ...engine.codes import DISRUPTIONS
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ..options import Origin, SectionOptions
+from ..policy import Policy
 from .spec_record import read_record
 
 
-def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles) -> SectionOptions:
+def with_accepted_units(options: SectionOptions, policy: Policy, host: Host, records: StateFiles) -> SectionOptions:
     """Return a replay of the accepted section in place of input that says nothing of the units. Raises BcdError."""
-    if not _defers_to_spec(options, records):
+    if not _defers_to_spec(options, policy, records):
         return options
     from .desired import accepted_config  # loads the code for signatures
 
     accepted = accepted_config(host).host or SectionOptions(units={}, origin=Origin.AGENT)
     replay = accepted._replace(
         only=options.only,
-        keep_units=options.keep_units,
+        keep_units=policy.keeps_units or None,
         spare_driver=options.spare_driver,
         secrets=options.secrets,
         label=options.label,
@@ -32,9 +33,8 @@ def with_accepted_units(options: SectionOptions, host: Host, records: StateFiles
     return replay._replace(max_disruption=options.max_disruption, ignore_rollout=options.ignore_rollout)
 
 
-def _defers_to_spec(options: SectionOptions, records: StateFiles) -> bool:
-    has_own_units = (options.units or options.wire_units) and options.node_spec != "overrides"
-    if has_own_units or options.is_spec or options.take_over:
+def _defers_to_spec(options: SectionOptions, policy: Policy, records: StateFiles) -> bool:
+    if not policy.defers_to_spec:
         return False
-    record = read_record("host", options, records)
+    record = read_record("host", policy, records)
     return bool(record.owned) or (record.generation is not None and not options.has_section)

@@ -8,13 +8,15 @@ The record is `from_spec` in asked.json, with an entry for each section. A pass 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
+from ...engine.asked import INVENTORY, SPEC, Asked, SpecEntry
 from ...engine.state_files import StateFiles
 from ...errors import StaleGeneration
-from ..options import WITHOUT_SPEC, HoldsOptions
-from ..writers import Options, hold_writers, units_of
+from ..accepted_input import remember, remember_spec, with_holds, with_writers
+from ..options import HoldsOptions, SectionOptions
+from ..policy import Policy
 
 
 class SpecRecord(NamedTuple):
@@ -25,45 +27,55 @@ class SpecRecord(NamedTuple):
     owned: Sequence[str] = ()  # those of any generation, until their removal is accepted
 
 
-def read_record(part: str, options: Options, records: StateFiles) -> SpecRecord:
+def read_record(part: str, policy: Policy, records: StateFiles) -> SpecRecord:
     """Return the entry of "host" or "devices"."""
-    asked = records.accepted_input()
-    if part == "host":
-        owned = units_of(records, ["spec"])
-    else:
-        owned = [name for name in _allocations(asked) if hold_writers(records).get(name) == "spec"]
-    if stored := asked.get("from_spec", {}).get(part):
-        return SpecRecord(stored.get("generation"), stored["listed"], owned)
-    if not _is_unrecorded(part, options, asked):
-        return SpecRecord(owned=owned)
-    present = units_of(records, ["inventory"]) if part == "host" else _allocations(asked)
-    return SpecRecord(asked.get(part, {}).get("generation") or 0, present, present)
+    asked = records.asked()
+    if _is_unrecorded(part, policy, asked):
+        present = asked.units_of(INVENTORY) if part == "host" else asked.devices.allocations
+        generation = asked.host.generation if part == "host" else asked.devices.generation
+        return SpecRecord(generation or 0, present, present)
+    holds = [name for name in asked.devices.allocations if asked.hold_writers.get(name) == SPEC]
+    return SpecRecord(*asked.from_spec.get(part, SpecEntry()), asked.units_of(SPEC) if part == "host" else holds)
 
 
-def _is_unrecorded(part: str, options: Options, asked: Mapping[str, Any]) -> bool:
+def _is_unrecorded(part: str, policy: Policy, asked: Asked) -> bool:
     """Release 1.3.0 kept no record. If the run says that specs are complete, its accepted input stands in for one."""
-    had_complete_spec = "newest_units" in asked or asked.get("devices", {}).get("complete")
-    is_from_spec = options.complete or (options.node_spec in WITHOUT_SPEC and had_complete_spec)
-    return bool(is_from_spec) and not _has_writers(part, asked)
+    had_complete_spec = asked.newest_units is not None or asked.devices.complete
+    is_from_spec = policy.is_complete or (policy.lacks_spec and had_complete_spec)
+    return is_from_spec and part in asked.unrecorded and part not in asked.from_spec
 
 
-def _has_writers(part: str, asked: Mapping[str, Any]) -> bool:
-    return ("units" if part == "host" else "holds") in asked.get("writers", {})
-
-
-def admit(part: str, names: Collection[str], options: Options, records: StateFiles) -> None:
+def admit(
+    part: str, names: Collection[str], options: SectionOptions | HoldsOptions, policy: Policy, records: StateFiles
+) -> None:
     """Update the record for input that lists `names`.
 
     Raises StaleGeneration for a spec that has the accepted generation, but would remove a part of that spec.
     """
-    record = read_record(part, options, records)
-    if options.is_spec:
-        _save(part, _after_spec(record, set(names), options), records)
+    record = read_record(part, policy, records)
+    if policy.is_spec:
+        after = _after_spec(record, set(names), options, policy)
     elif record.generation is not None:
-        _save(part, SpecRecord(owned=record.owned) if options.take_over else record, records)
+        after = SpecRecord() if policy.takes_over else record
+    else:
+        return
+    if _is_unrecorded(part, policy, records.asked()):
+        remember(records, lambda asked: _as_specs(asked, part, record.owned))
+    remember_spec(records, part, SpecEntry(after.generation, after.listed))
 
 
-def _after_spec(record: SpecRecord, names: set[str], options: Options) -> SpecRecord:
+def _as_specs(asked: Asked, part: str, owned: Sequence[str]) -> Asked:
+    if part == "devices":
+        return with_holds(asked, asked.devices, dict.fromkeys(owned, SPEC))
+    for unit in owned:
+        claims = {SPEC if writer == INVENTORY else writer: own for writer, own in asked.writers[unit].items()}
+        asked = with_writers(asked, unit, claims, asked.dropped.get(unit))
+    return asked
+
+
+def _after_spec(
+    record: SpecRecord, names: set[str], options: SectionOptions | HoldsOptions, policy: Policy
+) -> SpecRecord:
     generation = options.generation
     if not generation:
         return record._replace(listed=sorted(names))
@@ -72,7 +84,7 @@ def _after_spec(record: SpecRecord, names: set[str], options: Options) -> SpecRe
     if generation < record.generation:  # guard.py refuses its removals
         return record
 
-    lost = [name for name in record.owned if name not in names and _may_remove(name, options)]
+    lost = [name for name in record.owned if name not in names and _may_remove(name, options, policy)]
     if lost and not names.issuperset(record.listed):
         raise StaleGeneration(
             f"This host has accepted another spec of generation {generation}, and this one would remove a part of "
@@ -81,23 +93,7 @@ def _after_spec(record: SpecRecord, names: set[str], options: Options) -> SpecRe
     return record._replace(listed=sorted(names.union(record.listed)))
 
 
-def _may_remove(name: str, options: Options) -> bool:
-    if isinstance(options, HoldsOptions):
-        return True
-    if options.only is None:
-        return not options.keep_units
+def _may_remove(name: str, options: SectionOptions | HoldsOptions, policy: Policy) -> bool:
+    if isinstance(options, HoldsOptions) or options.only is None:
+        return not policy.keeps_units
     return name in options.only
-
-
-def _allocations(asked: Mapping[str, Any]) -> list[str]:
-    devices = asked.get("devices", {})
-    entries = [*(devices.get("assignments") or ()), *(devices.get("rejected") or ())]
-    return sorted({entry["allocation_id"] for entry in entries})
-
-
-def _save(part: str, record: SpecRecord, records: StateFiles) -> None:
-    asked = records.accepted_input()
-    entry: dict[str, Any] = {"generation": record.generation, "listed": list(record.listed)}
-    if record.owned and not _has_writers(part, asked):  # writers.py still reads them from here
-        entry["owned"] = list(record.owned)
-    records.save_accepted_input(from_spec={**asked.get("from_spec", {}), part: entry})

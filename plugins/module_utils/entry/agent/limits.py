@@ -9,11 +9,9 @@ from functools import partial
 
 from ...converge.maintenance_status import rollout_status
 from ...converge.order import Catalog
-from ...converge.writers import omitted_units
 from ...engine.host import Host
 from ...engine.lease import read_lease
 from ...engine.plan import Unit
-from ...engine.state_files import StateFiles
 from ...engine.unit_names import MIG_LAYOUT, NVIDIA_DRIVER
 from ...formats.playbook_commands import host_command
 from ...operations.passes.hold_back import HoldBackPlans, is_disruptive
@@ -27,10 +25,6 @@ NEEDS_RESTART = (
     f"{MIG_LAYOUT}: The new layout waits, because NVIDIA's device plugin or slurmd would keep handing out the old "
     f"devices, and the agent cannot restart them. {ROLL_OUT}"
 )
-NEEDS_SECTION = (
-    "The agent does not begin this change, because its task has failed or a later section omits this unit. "
-    f"Run {host_command('converge')} with a section that sets the unit, or that removes it."
-)
 
 
 def maintenance_reason(host: Host) -> str:
@@ -43,7 +37,7 @@ def maintenance_reason(host: Host) -> str:
     return status["message"]
 
 
-def limited_units(host: Host, maintenance: str) -> Catalog:
+def limited_units(maintenance: str) -> Catalog:
     """Return the agent's catalog. `maintenance` is from `maintenance_reason`."""
 
     def load(name: str) -> Unit:
@@ -51,8 +45,6 @@ def limited_units(host: Host, maintenance: str) -> Catalog:
         if maintenance:
             message = f"{name}: The agent begins no disruptive change during maintenance. {maintenance}"
             return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), message))
-        if name in omitted_units(StateFiles(host)):
-            return unit.with_hook(HoldBackPlans(partial(is_disruptive, name), f"{name}: {NEEDS_SECTION}"))
         if name == NVIDIA_DRIVER:
             from ...units.nvidia_driver.sparing import SpareDriver
 

@@ -179,7 +179,7 @@ def _apply_host(options: SectionOptions, host: host.Host, records: StateFiles) -
     maintenance = maintenance_reason(host)
     if maintenance:  # also for the features around a unit, such as Slurm's drain
         options = options._replace(max_disruption="none")
-    finished = converge_section(join_token.with_token(host, options), host, records, limited_units(host, maintenance))
+    finished = converge_section(join_token.with_token(host, options), host, records, limited_units(maintenance))
     if finished.error is not None:
         return _error_outcome(finished.error)
     results = [render_unit(outcome) for outcome in finished.outcomes]

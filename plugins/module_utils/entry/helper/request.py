@@ -16,6 +16,7 @@ from typing import Any, NamedTuple, Union
 from ...converge.node_spec.agreement import without_nulls
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions, SectionOptions, SingleUnitRequest
+from ...converge.policy import section_policy
 from ...engine.settings import strict
 from ...errors import Refused
 from ...formats.redaction import redact
@@ -240,7 +241,7 @@ def _check_lengths(op: str, fields: dict[str, Any], names: tuple[str, ...], limi
 def _unit(fields: dict[str, Any]) -> UnitRequest:
     _check_unit_names([fields["unit"]])
     options = from_params(SingleUnitRequest, fields)
-    if options.remove and (options.exclusive or options.settings is None):
+    if options.remove and (fields.get("exclusive") or options.settings is None):
         raise Refused(
             "host.unit: remove needs settings, and no exclusive: true. To remove the whole unit, send only "
             "settings: null."
@@ -257,7 +258,7 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
     options = from_params(SectionOptions, fields)
     if options.units is not None and options.wire_units is not None:
         raise Refused(f"{op}: units and wire_units are mutually exclusive.")
-    if not (options.has_section or options.needs_control_plane):
+    if not (options.has_section or section_policy(options).needs_control_plane):
         raise Refused(f"{op}: One of units, wire_units or signed_spec is required.")
     for entry in options.wire_units or ():
         if not isinstance(entry, dict) or set(entry) != {"unit", "settings"}:
@@ -265,7 +266,7 @@ def _section(fields: dict[str, Any]) -> SectionRequest:
                 f"{op}: Invalid wire_units entry {quote(entry)}: use an object with the keys unit and settings."
             )
     named = [entry["unit"] for entry in options.wire_units or ()]
-    _check_unit_names([*(options.units or ()), *named, *(options.known or ()), *(options.only or ())])
+    _check_unit_names([*(options.units or ()), *named, *(fields.get("known") or ()), *(options.only or ())])
     return SectionRequest(options, plans, check)
 
 

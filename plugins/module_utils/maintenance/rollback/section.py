@@ -12,15 +12,16 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from ...converge.accepted_input import remember_section, with_settings, with_writers
 from ...converge.applied import reconcile_applied
-from ...converge.merging import TASKS, Merge
+from ...converge.merging import Merge
 from ...converge.node_spec.desired import accepted_config, signed_units
-from ...converge.option_records import from_kept
 from ...converge.options import Origin, SectionOptions
 from ...converge.order import EMPTY_CONTEXT, reconcile_unit
+from ...converge.policy import Policy, includes
 from ...converge.result import render_unit
 from ...converge.summary import UnitRequest
-from ...converge.writers import Claims, unit_writers, units_of, units_part, writers_of_owners
+from ...engine.asked import INVENTORY, NAMED, TASKS, Asked, decode_section
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
@@ -33,6 +34,7 @@ from ...nvidia.pci import gpus
 from ...operations.passes.section import converge_section
 from ...system.distribution import distribution
 from ...system.maintenance.abilities import to_abilities
+from ...system.maintenance.rollout_plan import read_mark
 from ...system.maintenance.rollout_record import ROLLED_BACK, Pinning, Record
 from ...system.maintenance.unverified import read_unverified
 from ...units import registry
@@ -51,7 +53,7 @@ def roll_back(
     record: Record, params: Mapping[str, Any], host: Host, records: StateFiles
 ) -> tuple[list[UnitResult], tuple[str, ...]]:
     """Make the earlier section, or the signed spec, the accepted input, and apply it. Return results and warnings."""
-    options = from_kept(SectionOptions, record.accepted["host"])
+    options = SectionOptions(**decode_section(record.accepted, records.asked()).host._asdict())
     options = options._replace(max_disruption=params["max_disruption"], ignore_rollout=True, spare_driver=False)
     if params["signed_spec"] is None:
         kept = set() if params["remove_units"] else _unfinished_removals(record, records)
@@ -83,7 +85,8 @@ def _restore_section(
     record: Record, remove_units: bool, kept: set[str], host: Host, records: StateFiles
 ) -> dict[str, Any]:
     """Put the earlier section back in one write, so that the agent cannot apply the new one again. Return its units."""
-    units, writers = _earlier_section(record, host, records)
+    earlier = _earlier_section(record, host, records)
+    units = {unit: dict(settings) for unit, settings in (earlier.units or {}).items()}
     current = records.accepted_units()
     if MIG_LAYOUT in current and units.get(GPU_SHARING, {}).get("mode") == MPS and _had_no_mig(host):
         units.setdefault(MIG_LAYOUT, {"layout": "off"})  # MPS needs its GPUs back
@@ -97,8 +100,9 @@ def _restore_section(
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
             if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
                 units.setdefault(CONTAINER_TOOLKIT, _added_toolkit(current[CONTAINER_TOOLKIT]))
-    for unit in units_of(records, TASKS):  # also one that a task has added since
-        units.setdefault(unit, current[unit])
+    for unit in current:
+        if includes(_other_writers(unit, host), records.asked().writers.get(unit, ())):  # also if added since
+            units.setdefault(unit, current[unit])
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
         leaving = {GPU_SHARING} if changes_driver(record, host) or GPU_SHARING not in current else set()
@@ -106,28 +110,45 @@ def _restore_section(
             records.need_reboot(added, "")
             records.end_waiting(added)
             records.apply(added, None)
-    others = {part: number for part, number in records.accepted_input().get("newest", {}).items() if part != "host"}
-    records.save_accepted_input(
-        units=units,
-        host=record.accepted["host"],
-        limits=record.accepted["limits"],
-        newest={**others, **record.accepted["newest"]},
-        **units_part(records, writers),
-    )
-    return units
+    writers = {**records.asked().writers, **earlier.writers}
+    dropped = {
+        **{unit: own for unit, own in records.asked().dropped.items() if unit not in earlier.writers},
+        **earlier.dropped,
+    }
+    remember_section(records, earlier._replace(units=units, writers=_of(units, writers), dropped=_of(units, dropped)))
+    applied = records.applied()  # a dropped unit goes back only if the rollout has changed it
+    return {
+        unit: it
+        for unit, it in units.items()
+        if records.asked().is_enforced(unit) or _is_changed(unit, it, current, applied)
+    }
 
 
-def _earlier_section(record: Record, host: Host, records: StateFiles) -> tuple[dict[str, Any], dict[str, Claims]]:
-    """Return the earlier settings and their writers by unit, with the settings that tasks have added since."""
-    units = dict(record.accepted["units"])
-    writers = dict(record.accepted.get("writers") or {})
-    if not writers:  # the `owners` of an earlier release name no entries and no spec
-        writers = {**writers_of_owners(record.accepted.get("owners", {})), **unit_writers(records)}
-    merge = Merge("inventory", (), registry.unit, host, records)
-    # The rollback selects the driver itself, and its drain must not let a waiting change begin.
-    for unit in (units.keys() & units_of(records, TASKS)) - {NVIDIA_DRIVER, *records.before_waiting()}:
-        units[unit], writers[unit] = merge.restore(unit, units[unit], writers.get(unit, {}))
-    return units, writers
+def _of(units: Collection[str], by_unit: Mapping[str, Any]) -> dict[str, Any]:
+    return {unit: value for unit, value in by_unit.items() if unit in units}
+
+
+def _is_changed(unit: str, settings: Any, *later: Mapping[str, Any]) -> bool:
+    return all(settings != units.get(unit) for units in later)
+
+
+def _other_writers(unit: str, host: Host) -> tuple[str, ...]:
+    """Return the kinds of writer whose settings a rollback keeps. In a marked unit, a name may be the rollout's own."""
+    mark = read_mark(host)
+    return TASKS if mark is None or unit in mark.units else (*TASKS, NAMED)
+
+
+def _earlier_section(record: Record, host: Host, records: StateFiles) -> Asked:
+    """Return the earlier settings and their writers, with the settings that other writers have added since."""
+    earlier = decode_section(record.accepted, records.asked())
+    merge = Merge(Policy(INVENTORY), registry.unit, host, records)
+    for unit, settings in (earlier.units or {}).items():
+        kinds = _other_writers(unit, host)
+        # The rollback selects the driver itself, and its drain must not let a waiting change begin.
+        if unit in records.asked().units_of(*kinds) and unit not in (NVIDIA_DRIVER, *records.before_waiting()):
+            merged, claims = merge.restore(unit, settings, earlier.writers.get(unit, {}), kinds)
+            earlier = with_writers(with_settings(earlier, unit, merged), unit, claims, earlier.dropped.get(unit))
+    return earlier
 
 
 def _added_toolkit(settings: Mapping[str, Any]) -> dict[str, Any]:

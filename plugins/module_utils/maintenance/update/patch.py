@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
-from ...converge.writers import writer_of_entry
+from ...engine.asked import SPEC, TASKS
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
@@ -83,7 +83,7 @@ def read_updates(
                 require_space_again(host.ask, need)
                 forecast.updates["space"] = need._asdict()
     forecast.updates["warnings"] += problems
-    if forecast.driver.pinned and writer_of_entry(records, NVIDIA_DRIVER, "version") in ("inventory", "fleet", None):
+    if forecast.driver.pinned and records.asked().writer_of(NVIDIA_DRIVER, "version") not in (SPEC, *TASKS):
         forecast.updates["inventory_version"] = forecast.driver.pinned
     versions = forecast.updates["versions"]
     versions["kernel"] = kernel_to_boot(host, observed, versions["kernel"], scope.exclude, transaction.incoming)
@@ -222,7 +222,9 @@ def _forecast(host: Host, records: StateFiles, scope: Scope, folder: str, refres
 
 def _names_branch(records: StateFiles) -> bool:
     settings = records.applied().get(NVIDIA_DRIVER)
-    return settings is not None and settings.get("branch") != AUTO
+    if settings is None or not records.asked().is_enforced(NVIDIA_DRIVER):
+        return False
+    return bool(settings.get("branch") != AUTO)
 
 
 def _unless_excluded(driver: DriverUpdate, excluded: set[str]) -> DriverUpdate:

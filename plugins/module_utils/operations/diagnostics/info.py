@@ -146,7 +146,7 @@ FACTS: dict[str, FactReader] = {
     "kubelet": lambda context: kubelet_facts(context.host),
     "capabilities": _capabilities,
     "applied": lambda context: sorted(context.records.applied()),
-    "predates_discovery": lambda context: context.records.is_from_first_release(),
+    "predates_discovery": lambda context: context.records.asked().predates_discovery,
     "reboot_required": lambda context: bool(context.records.reboot_reasons()),
     "reboot_reasons": lambda context: context.records.reboot_reasons(),
     "ineffective_reboots": lambda context: context.records.ineffective_reboots(),

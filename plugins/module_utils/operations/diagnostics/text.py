@@ -17,7 +17,9 @@ from typing import Any
 
 from ...converge import summary
 from ...converge.summary import describe_agent_action, describe_releases, with_removal
+from ...converge.writers import describe_others
 from ...engine import unit_names
+from ...engine.asked import FLEET, INVENTORY, SPEC
 from ...engine.results import UnitResult
 from ...engine.state_format import is_unix_time
 from ...formats.text import counted, join_first, printable_line
@@ -111,6 +113,7 @@ def format_status(result: Result) -> list[str]:
         ("rollout", _format_rollout),
         ("patch", _format_patch),
         ("units", _format_units),
+        ("writers", _format_writers),
         ("devices", _format_devices),
         ("GPUs", _format_gpus),
         ("health", _format_health),
@@ -206,6 +209,17 @@ def _format_units(result: Result) -> Iterator[str]:
         yield f"  {printable_line(unit['unit']):{width}}  {with_removal(unit['state'], unit)}"
         for line in _unit_details(unit):
             yield from wrapped("      ", line)
+
+
+def _format_writers(result: Result) -> Iterator[str]:
+    """Say who has set what, unless one inventory or NodeSpec has set all."""
+    claims = result.get("writers") or ()
+    writers = {claim["writer"] for claim in claims}
+    lines = [] if writers <= {FLEET, INVENTORY} or writers == {SPEC} else describe_others(claims)
+    if unenforced := result.get("unenforced"):
+        lines.append(f"Not enforced until an input lists them: {', '.join(unenforced)}.")
+    for line in lines:
+        yield from wrapped("  ", line)
 
 
 def _unit_details(unit: UnitResult) -> Iterator[str]:

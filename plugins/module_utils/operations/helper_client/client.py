@@ -16,6 +16,7 @@ from typing import Any
 
 from ...converge.join_token import join_settings
 from ...converge.options import HoldsOptions, SectionOptions, SingleUnitRequest
+from ...converge.policy import section_policy
 from ...converge.secrets import section_context
 from ...converge.session import NO_MEMBER
 from ...engine import host as machine
@@ -85,7 +86,7 @@ def unit_by_helper(name: str, options: SingleUnitRequest, check_mode: bool) -> d
 def section_by_helper(options: SectionOptions, check_mode: bool, plans: bool) -> dict[str, Any]:
     """Converge or plan the host's section through the helper and return its result. Raises BcdError."""
 
-    context = section_context(options)
+    context = section_context(options, section_policy(options))
     request = {
         "op": "host.section",
         **request_fields(options),

@@ -21,10 +21,10 @@ from ...converge.finished import DEVICES, Pass
 from ...converge.node_spec.journal import first_page
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions
+from ...converge.policy import holds_policy, only_guests
 from ...converge.repairs import take_report
 from ...converge.result import failed_outcome, with_warnings
 from ...converge.session import needs_helper, open_for_holds
-from ...converge.writers import writer_of
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.state_format import AGENT
@@ -71,7 +71,7 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
 
 def _own_holds(result: Mapping[str, Any], options: HoldsOptions) -> list[Mapping[str, Any]]:
     """Return the holds of the run's own assignments, in their order. A NodeSpec has all of them."""
-    if options.is_spec:
+    if holds_policy(options).is_spec:
         return list(result["holds"])
     if options.state == "absent" or not result["holds"]:
         return []
@@ -100,8 +100,8 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
             from ..helper_client.client import holds_result_by_helper
 
             return holds_result_by_helper(options, check_mode)
-        if _has_only_guests(options):  # a missing list releases no hold
-            options = options._replace(assignments=[], exclusive=False, take_over=False, writer=None)
+        if _has_only_guests(options):
+            options = only_guests(options)
         with open_for_holds(check_mode or not root, "cdi_holds") as (host, records):
             warnings = config_warnings(host)
             finished = converge_holds(with_signed_options(options, host), host, records, root or check_mode)
@@ -115,14 +115,18 @@ def _pass_result(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         finished = finished._replace(is_stale=True, observed=read_observed(host))
     result = report(finished)
     warnings += finished.warnings
-    is_late = options.is_spec and is_stale  # no fault of the host
+    is_late = holds_policy(options).is_spec and is_stale  # no fault of the host
     if not (check_mode or finished.partial or is_late):
         warnings += export_if_configured(Pass(DEVICES, [result], failure), host)
     return with_warnings(result, warnings)
 
 
 def _has_only_guests(options: HoldsOptions) -> bool:
-    return options.assignments is None and not options.is_spec and bool(options.passthrough or options.instances)
+    return (
+        options.assignments is None
+        and not holds_policy(options).is_spec
+        and bool(options.passthrough or options.instances)
+    )
 
 
 def _refuse_empty(options: HoldsOptions) -> None:
@@ -131,8 +135,9 @@ def _refuse_empty(options: HoldsOptions) -> None:
         if options.signed_spec is None and options.acknowledge is None and not _has_only_guests(options):
             raise Refused(NO_ASSIGNMENTS)
         return
-    is_adding = writer_of(options) == "task" and options.state == "present" and not options.origin.is_replay
-    if is_adding and not (options.assignments or options.rejected or options.exclusive or options.take_over):
+    policy = holds_policy(options)
+    is_adding = policy.is_task and options.state == "present" and not policy.is_replay
+    if is_adding and not (options.assignments or options.rejected or policy.replaced):
         raise Refused(EMPTY_LIST)
 
 

@@ -10,13 +10,13 @@ from contextlib import contextmanager
 from typing import Any
 
 from ...converge.all_units import finish, normalized, reconcile_section
-from ...converge.one_unit import reconcile_single_unit
 from ...converge.options import SectionOptions, SingleUnitRequest
 from ...converge.order import Catalog
-from ...converge.result import failed_unit, render_unit, with_warnings
+from ...converge.policy import section_policy, unit_policy
+from ...converge.result import failed_unit, with_warnings
 from ...converge.section_report import report
 from ...converge.session import open_host
-from ...converge.success import describe_unmet, judges_waits
+from ...converge.success import describe_unmet
 from ...engine import host as machine
 from ...engine.image import OFFLINE_VARIABLES, ImageHost, for_image
 from ...engine.predicted_host import PredictedHost
@@ -33,6 +33,7 @@ from ...system.packages.model import version_key
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_holds
 from ...tenants.qemu import running_domains
+from .single_unit import render_one, to_section
 
 
 def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: bool, plans: bool) -> dict[str, Any]:
@@ -41,11 +42,13 @@ def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: 
     try:
         options = normalized(options)
         with _open_image(check_mode or plans, options.signed_spec) as host:
-            finished = reconcile_section(options, lambda name: for_image(catalog(name), host), host, StateFiles(host))
+            finished = reconcile_section(
+                options, section_policy(options), lambda name: for_image(catalog(name), host), host, StateFiles(host)
+            )
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
-    is_judged = judges_waits(options) and not (check_mode or plans)
+    is_judged = section_policy(options).judges_waits and not (check_mode or plans)
     unmet = describe_unmet(finished.outcomes, only=finished.only) if is_judged else ""
     result = report(finished, options.fail_on, finished.only, may_change=check_mode or not plans, unmet=unmet)
     result["deferred"] = [named(unit["unit"], line) for unit in result["units"] for line in unit.get("deferred", ())]
@@ -58,15 +61,22 @@ def image_unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, c
     """Prepare an image for one unit, or predict that, and return the result."""
     try:
         with _open_image(check_mode, request.signed_spec) as host:
-            outcome, warnings = reconcile_single_unit(
-                unit, lambda name: for_image(catalog(name), host), request, host, StateFiles(host)
+            finished = reconcile_section(
+                to_section(unit, request),
+                unit_policy(request),
+                lambda name: for_image(catalog(name), host),
+                host,
+                StateFiles(host),
             )
+        if finished.error:
+            raise finished.error
     except BcdError as error:
         return failed_unit(unit, error, request.settings is None)
-    result = render_unit(outcome)
+    [outcome] = finished.outcomes
+    result = render_one(outcome, request)
     if not check_mode and (unmet := describe_unmet([outcome])):
         result.setdefault("msg", unmet)
-    return with_warnings(result, warnings)
+    return with_warnings(result, finished.warnings)
 
 
 def image_kernel(host: machine.Host) -> str:

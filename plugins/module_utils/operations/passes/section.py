@@ -14,10 +14,11 @@ from ...converge.guard import may_have_control_plane
 from ...converge.option_records import from_params
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.order import Catalog
+from ...converge.policy import Policy, section_policy
 from ...converge.result import with_warnings
 from ...converge.section_report import SectionRun, report
 from ...converge.session import condition_journal, needs_helper, open_for_section, refuse_unbooted_image
-from ...converge.success import describe_unmet, judges_waits
+from ...converge.success import describe_unmet
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.lease import read_lease
@@ -57,6 +58,7 @@ def run_section(
     unmet = ""
     try:
         options = normalized(options)
+        policy = section_policy(options)
         if needs_helper():
             from ..helper_client.client import section_by_helper
 
@@ -65,8 +67,9 @@ def run_section(
             if predicted and options.planned_releases:
                 _predict_releases(options.planned_releases, host, records)
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
+            finished = _with_inventory(finished, host, records)
             finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
-            if judges_waits(options) and not predicted:
+            if policy.judges_waits and not predicted:
                 unmet = describe_unmet(finished.outcomes, records, finished.only)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check
                 finished = _with_health(finished, host, records)
@@ -74,7 +77,9 @@ def run_section(
     except BcdError as error:
         host = PredictedHost(machine.open_machine())
         finished = finish((), error, options, host, StateFiles(host))
-        finished = finished._replace(declined=isinstance(error, Refused) and options.needs_control_plane)
+        finished = finished._replace(
+            declined=isinstance(error, Refused) and section_policy(options).needs_control_plane
+        )
     return _publish(finished, options, host, check_mode, plans, unmet)
 
 
@@ -104,27 +109,34 @@ def _publish(
 
         result["msg"] = with_image_hint(result["msg"], host)
     warnings = list(finished.warnings)
-    is_late = options.is_spec and isinstance(finished.error, StaleGeneration)  # no fault of the host
+    is_late = section_policy(options).is_spec and isinstance(finished.error, StaleGeneration)  # no fault of the host
     if not (predicted or finished.declined or is_late):
         warnings += export_if_configured(Pass(HOST, result["units"], finished.error, kept=finished.kept), host)
     return with_warnings(result, warnings)
 
 
 def converge_section(
-    options: SectionOptions, host: Host, records: StateFiles, catalog: Catalog | None = None
+    options: SectionOptions,
+    host: Host,
+    records: StateFiles,
+    catalog: Catalog | None = None,
+    policy: Policy | None = None,
 ) -> SectionRun:
-    """Reconcile the section on an open host, keep Slurm in step, and add the host's facts if the pass changed it."""
+    """Reconcile the section on an open host, with Slurm, the holds and a rollout. A unit's module has a `policy`."""
+    policy = policy or section_policy(options)
     units = with_slurm(catalog or registry.unit)
     try:
         refuse_unbooted_image(host)
-        if may_have_control_plane(options, records):
+        if policy.defers_to_spec and may_have_control_plane(policy, records):
             from ...converge.node_spec.spec_fallback import with_accepted_units
 
-            options = with_accepted_units(options, host, records)
-        if options.spares_driver:
+            options = with_accepted_units(options, policy, host, records)
+            policy = section_policy(options)
+        # The specification has a NodeSpec install the packages even under a workload.
+        if not policy.is_spec if options.spare_driver is None else options.spare_driver:
             units = sparing_driver(units)
         with obeying_rollout(units, host, records, options.origin, options.ignore_rollout) as gated:
-            finished = reconcile_section(options, gated, host, records)
+            finished = reconcile_section(options, policy, gated, host, records)
     except BcdError as error:
         return finish((), error, options._replace(generation=None), host, records)
     boot = None if finished.error else boot_conditions(host)
@@ -133,7 +145,7 @@ def converge_section(
         finished = finished._replace(outcomes=outcomes, conditions=boot, warnings=(*finished.warnings, boot[0].message))
     reconciled = [it for it in finished.outcomes if finished.only is None or it.unit in finished.only]
     if finished.error is None and (journal := condition_journal(host, records)):
-        warnings = journal.observe_units(reconciled, is_whole=finished.only is None, boot=boot)
+        warnings = journal.observe_units(reconciled, is_whole=finished.only is None and not policy.is_module, boot=boot)
         finished = finished._replace(warnings=(*finished.warnings, *warnings))
     restored = with_others_restored(reconciled, finished.kept, host, records, options.ignore_rollout)
     by_unit = {outcome.unit: outcome for outcome in (*finished.outcomes, *restored)}
@@ -141,14 +153,18 @@ def converge_section(
     undone = undone_warnings(reconciled, finished.kept, host, records, options.ignore_rollout)
     unrecorded = [] if options.origin.is_replay else record_new_devices(reconciled, host)
     exposed = protect_holds(host, records)
-    warnings = [*finished.warnings, *undone, *unrecorded, *exposed]
-    finished = finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
+    unusable = refresh_holds(finished.outcomes, host, records)
+    warnings = [*finished.warnings, *undone, *unrecorded, *exposed, *unusable]
+    return finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
+
+
+def _with_inventory(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:
+    """Add the host's facts if the pass has changed it."""
     if host.predicted or not any(outcome.changed for outcome in finished.outcomes):
         return finished
     from ..diagnostics.info import inventory
 
-    unusable = refresh_holds(finished.outcomes, host, records)
-    return finished._replace(inventory=inventory(host, records), warnings=(*finished.warnings, *unusable))
+    return finished._replace(inventory=inventory(host, records))
 
 
 def _with_maintenance(

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A pass over one unit with the features around it, for the unit's own module or a helper request."""
+"""Run a unit's own module, or such a request to the helper, as a section of one unit."""
 
 from __future__ import annotations
 
@@ -9,22 +9,20 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from ...converge.finished import UNIT, Pass
-from ...converge.one_unit import reconcile_single_unit
-from ...converge.options import SingleUnitRequest
+from ...converge.options import SectionOptions, SingleUnitRequest
 from ...converge.order import Catalog
+from ...converge.policy import unit_policy
 from ...converge.result import failed_unit, render_unit, with_warnings
-from ...converge.session import condition_journal, needs_helper, open_host, refuse_unbooted_image
+from ...converge.session import needs_helper, open_host
 from ...converge.success import describe_unmet
-from ...engine.results import ConditionEntry
+from ...engine.outcome import Outcome
+from ...engine.removals import removal_word
+from ...engine.results import ConditionEntry, UnitResult
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
-from ...engine.unit_names import ORDER
 from ...errors import BcdError
-from .boot_check import boot_conditions, postpone_reboot
-from .features import export_if_configured, obeying_rollout, protect_holds, refresh_holds, with_slurm
+from .features import export_if_configured
 from .in_the_way import with_work_in_the_way
-from .intended import record_new_devices
-from .sparing import sparing_driver
-from .undone import undone_warnings, with_others_restored
+from .section import converge_section
 
 
 def unit_context(params: Mapping[str, Any]) -> RunContext:
@@ -35,6 +33,29 @@ def unit_context(params: Mapping[str, Any]) -> RunContext:
     return RunContext(secrets, params.get("node_id") or "", params.get("site") or "", "token", force_leave)
 
 
+def to_section(unit: str, request: SingleUnitRequest) -> SectionOptions:
+    """Return the options of the section that has only this unit."""
+    given = request.given
+    settings = removal_word(unit) if request.settings is None else dict(request.settings)
+    return SectionOptions(
+        units={} if request.remove else {unit: settings},
+        removed_settings={unit: [settings]} if request.remove else None,
+        signed_spec=request.signed_spec,
+        max_disruption=request.max_disruption,
+        spare_driver=request.spare_driver,
+        secrets={name: secret.reveal() for name, secret in given.secrets.items()},
+        node_id=given.node_id or None,
+        site=given.site or None,
+        force_leave=given.force_leave,
+    )
+
+
+def render_one(outcome: Outcome, request: SingleUnitRequest) -> UnitResult:
+    """Return the module's result, which also reports a removal that is refused before it begins."""
+    is_refused = request.settings is None and not outcome.absent
+    return render_unit(outcome._replace(absent=True, removal="failed") if is_refused else outcome)
+
+
 def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:
     """Reconcile the unit, or predict it in check mode, and return its result. Never raises BcdError."""
     try:
@@ -42,31 +63,17 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             from ..helper_client.client import unit_by_helper
 
             return unit_by_helper(unit, request, check_mode)
-        units = with_slurm(catalog)
-        if request.spare_driver or (request.spare_driver is None and request.signed_spec is None):
-            units = sparing_driver(units)
-        # pylint: disable-next=used-before-assignment  # it misses the tuple that the first item binds
-        with open_host(check_mode, unit) as (host, records), obeying_rollout(units, host, records) as gated:
-            refuse_unbooted_image(host)
-            outcome, warnings = reconcile_single_unit(unit, gated, request, host, records)
-            others = set(ORDER) - {unit}
-            [outcome] = with_others_restored([outcome], others, host, records)
-            warnings += refresh_holds([outcome], host, records)
-            warnings += record_new_devices([outcome], host)
-            warnings += undone_warnings([outcome], others, host, records)
-            if exposed := protect_holds(host, records):
-                outcome = outcome._replace(changed=True)
-                warnings += exposed
-            if boot := boot_conditions(host):
-                outcome = postpone_reboot(outcome)
-                warnings.append(boot[0].message)
-            if journal := condition_journal(host, records):
-                warnings += journal.observe_units([outcome], is_whole=False, boot=boot)
-            [outcome] = with_work_in_the_way([outcome], host)
-            unmet = "" if check_mode or request.signed_spec is not None else describe_unmet([outcome], records)
+        policy = unit_policy(request)
+        with open_host(check_mode, unit) as (host, records):
+            finished = converge_section(to_section(unit, request), host, records, catalog, policy)
+            if finished.error:
+                raise finished.error
+            [outcome] = with_work_in_the_way(finished.outcomes, host)
+            unmet = describe_unmet([outcome], records) if policy.judges_waits and not check_mode else ""
     except BcdError as error:
         return failure_result(unit, error, request.settings is None, check_mode)
-    result = render_unit(outcome)
+    result = render_one(outcome._replace(changed=outcome.changed or finished.has_protected_env), request)
+    warnings = list(finished.warnings)
     if unmet:
         result.setdefault("msg", unmet)
     if "msg" in result and not outcome.is_busy:
@@ -75,7 +82,7 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
         result["msg"] = with_image_hint(result["msg"], host)
     if not check_mode:
         warnings += export_if_configured(Pass(UNIT, [result]), host)
-    for condition in boot or ():  # after the export, which would keep it as this unit's
+    for condition in finished.conditions:  # after the export, which would keep it as this unit's
         result["conditions"].append(cast(ConditionEntry, condition._asdict()))
         result["notes"].append(condition.message)
     return with_warnings(result, warnings)

@@ -20,12 +20,14 @@ from ...converge.node_spec.desired import accepted_config
 from ...converge.notices import needs_attention
 from ...converge.options import HoldsOptions, SectionOptions
 from ...converge.session import needs_helper
+from ...converge.writers import list_claims
 from ...engine import host as machine
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE
+from ...engine.unit_names import in_order
 from ...errors import BcdError, NotKnownYet, Refused
 from ...installation import VERSION
 from ...nvidia import pci
@@ -161,7 +163,9 @@ def _plan_sections(host: Host) -> dict[str, Any]:
     except BcdError as error:
         state = "failed" if isinstance(error, Refused) else UNKNOWN
         return {**status, "state": state, "kept": error.message, "units": []}
-    status.update(kept=applied.why, units=[])
+    asked = StateFiles(host).asked()
+    status.update(kept=applied.why, units=[], writers=list_claims(asked.writers, asked.hold_writers))
+    status["unenforced"] = in_order(unit for unit in asked.dropped if not asked.is_enforced(unit))
     if applied.host is not None:
         status.update(_plan_host(applied.host))
     if applied.devices is not None:

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...converge.node_spec.desired import accepted_config, signed_units
-from ...converge.writers import omitted_units, units_of
+from ...engine.asked import SECTIONS
 from ...engine.host import Host
 from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
@@ -31,5 +31,5 @@ def superseded_units(section: Mapping[str, Any], host: Host) -> list[str]:
     replaced = [unit for unit in known if not section[unit] == accepted.get(unit) == applied.get(unit)]
     if options.signed_spec:  # the next spec replaces it as a whole
         return replaced
-    waiting = records.before_waiting().keys() - {*section, *omitted_units(records)}
-    return replaced + [unit for unit in units_of(records, ("spec", "fleet", "inventory")) if unit in waiting]
+    waiting = (records.before_waiting().keys() & accepted.keys()) - section.keys()
+    return replaced + [unit for unit in records.asked().units_of(*SECTIONS) if unit in waiting]

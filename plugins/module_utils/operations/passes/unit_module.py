@@ -17,6 +17,7 @@ from ...errors import Refused
 from ...limits import check_limits
 from ...units.normalize import normalize_settings
 from ...units.settings import fields_of
+from ...units.sharing import blank_nulls
 from .single_unit import failure_result, unit_context, unit_result
 
 GATHERS = "{unit}: state: gathered only reads, and ignores {options}. To apply settings, use state: present."
@@ -34,7 +35,7 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
         return result
 
     try:
-        request = _request(unit, params, catalog)
+        request = _request(unit, params)
     except Refused as error:
         return failure_result(unit, error, params["state"] != "present", check_mode)
     if params.get("target") == "image":
@@ -44,7 +45,7 @@ def module_result(unit: str, catalog: Catalog, params: Mapping[str, Any], check_
     return unit_result(unit, catalog, request, check_mode)
 
 
-def _request(unit: str, params: Mapping[str, Any], catalog: Catalog) -> SingleUnitRequest:
+def _request(unit: str, params: Mapping[str, Any]) -> SingleUnitRequest:
     """A removal concerns the settings that the task names, or else the whole unit. Raises Refused."""
     request = SingleUnitRequest(
         signed_spec=params["signed_spec"],
@@ -59,20 +60,13 @@ def _request(unit: str, params: Mapping[str, Any], catalog: Catalog) -> SingleUn
         return request._replace(settings=normalize_settings(unit, given))
     if error := removal_error(unit, params["state"]):
         raise error
-    is_only_list = request.exclusive is False and catalog(unit).sharing is not None  # which may be empty
-    if request.exclusive or not (is_only_list or _given_options(unit, params)):
+    if params.get("exclusive") or not _given_options(unit, params):
         return request
     # Only the names count, and normalisation would drop one whose value is null.
-    return request._replace(settings=normalize_settings(unit, _blank_nulls(given)), remove=True)
+    return request._replace(settings=normalize_settings(unit, blank_nulls(given)), remove=True)
 
 
 def _given_options(unit: str, params: Mapping[str, Any]) -> list[str]:
     """Return the task's settings, even empty ones. `repository` does not count: module_defaults often has it."""
     options = [field.option for field in fields_of(unit) if field.option != "repository"]
     return [option for option in options if params.get(option) is not None]
-
-
-def _blank_nulls(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _blank_nulls(item) for key, item in value.items()}
-    return "" if value is None else value

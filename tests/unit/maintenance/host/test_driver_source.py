@@ -12,6 +12,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_fil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driver_source import require_target
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.request import check_driver
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.driver_hosts import NEW, NEWER, OLD, converge_driver, running, shown
 from tests.unit.fakes.driver_machine import STAMP
 from tests.unit.fakes.package_sources import OTHER_FINGERPRINT, OTHER_KEY, UNREACHABLE
@@ -96,7 +97,7 @@ def test_the_repository_that_a_task_has_set_counts_for_the_sections_branch(monke
     host = StockHost()
     connect(monkeypatch, host)
     units = {"nvidia-driver": {"repository": SETTINGS["repository"]}}
-    StateFiles(host).save_accepted_input(units=units, writers={"units": {"nvidia-driver": {"task": []}}})
+    edit_asked(host, units=units, writers={"units": {"nvidia-driver": {"task": []}}})
 
     assert check_driver(host, {"branch": SETTINGS["branch"]}, downloads=True)["version"] == VERSION
 

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.reapply import reapply
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.fake_host import FakeHost
 
 
@@ -25,7 +26,7 @@ from tests.unit.fakes.fake_host import FakeHost
 )
 def test_a_unit_is_applied_with_those_that_need_it(cause, dependents):
     real = FakeHost()
-    StateFiles(real).save_accepted_input(units={unit: {} for unit in ORDER})
+    edit_asked(real, units={unit: {} for unit in ORDER})
     host = PredictedHost(real)
     assert {result["unit"] for result in reapply([cause], "gpu", host, StateFiles(host))} == {
         cause,

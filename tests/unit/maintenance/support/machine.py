@@ -20,7 +20,6 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session, summary
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease, state_format
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance import (
     baseline,
     driver_source,
@@ -49,6 +48,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind, Tenant
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.table import Action, blockers
 from ansible_collections.bettercompute.bcd.plugins.modules import _maintenance
+from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.fake_host import FakeHost
 
 OLD, NEW = "580.95.05", "595.58.03"
@@ -174,7 +174,7 @@ class Machine:
         self.run: Any = None  # the one whose operation this is
         self.seen: list[Tenant] = []  # by the last probe
         self._load_driver()
-        StateFiles(self.disk).save_accepted_input(units=self.applied)
+        edit_asked(self.disk, units=self.applied)
 
     @property
     def is_unavailable(self) -> bool:
@@ -394,7 +394,7 @@ class Machine:
         names = [name for name in (*units, *leaving) if plan or only is None or name in only]
         results = [self._unit(name, units.get(name), plan, options.get("max_disruption", "gpu")) for name in names]
         if not plan:
-            StateFiles(self.disk).save_accepted_input(units=self.applied)
+            edit_asked(self.disk, units=self.applied)
             self.rebooted_for = {}
             self.unchecked -= set() if self.reboot_reasons else {"reapply", "plan"}
         elif not self.reboot_reasons:

@@ -19,6 +19,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenan
     read_mark,
 )
 from tests.unit.converge.guarded import MIG, GuardedHost
+from tests.unit.fakes.asked import edit_asked, read_asked
 
 OLD, NEW, EDITED = {"text": "old"}, {"text": "new"}, {"text": "edited"}
 ROUTES = ("module", "helper")
@@ -207,13 +208,13 @@ def test_keep_units_decides_from_the_host(host, route):
     assert result["removing"] == []
     assert result.get("msg") is None
     host.section(route, units={"sysctl": OLD, MIG: NEW}, keep_units=True, generation=3)
-    assert StateFiles(host.machine).accepted_input()["host"]["generation"] == 3
+    assert read_asked(host.machine)["host"]["generation"] == 3
 
 
 def test_a_change_that_the_host_was_rebooted_for_is_completed(host):
     set_state("unplanned")
     host.section(units={"sysctl": OLD, MIG: NEW}, max_disruption="none")
-    StateFiles(host.machine).save_accepted_input(host={"max_disruption": "gpu"})
+    edit_asked(host.machine, host={"max_disruption": "gpu"})
     StateFiles(host.machine).need_reboot(MIG, "reboot the node")
     set_state("planned", units={MIG: NEW})
     assert host.unit("module", MIG, EDITED)["reboot_required"]

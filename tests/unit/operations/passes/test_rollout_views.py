@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.accepted_input import remember_unit
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.exit_status import status_of
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import lease
@@ -146,7 +147,7 @@ def test_converge_warns_of_a_failed_rollout(host):
 def test_the_driver_is_not_installed_even_where_that_disturbs_nothing(host, is_accepted):
     units = {**OLD, "nvidia-driver": {"branch": "550"}}
     if is_accepted:
-        StateFiles(host).save_requested_unit("nvidia-driver", units["nvidia-driver"])
+        remember_unit(StateFiles(host), "nvidia-driver", units["nvidia-driver"])
     set_state("planned", units={"nvidia-driver": units["nvidia-driver"]})
     assert held_units(converge(units, plans=True)) == held_units(converge(units)) == ["nvidia-driver"]
     agent.run(lambda _line: None)
@@ -170,7 +171,7 @@ def test_the_target_of_a_shared_unit_includes_the_settings_of_other_tasks(host):
 
 def test_a_rollback_pins_the_driver_if_the_failed_one_was_accepted_before_the_rollout(host):
     converge({"nvidia-driver": {"branch": "550"}}, ignore_rollout=True)
-    StateFiles(host).save_requested_unit("nvidia-driver", {"branch": "580"})
+    remember_unit(StateFiles(host), "nvidia-driver", {"branch": "580"})
     set_state("planned", units={"nvidia-driver": {"branch": "580"}})
     for state in ("applying", "failed", "rolling_back"):
         set_state(state)

@@ -42,7 +42,6 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import ho
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import File
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.installation import CONFIG
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds, section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import unit_result
@@ -53,6 +52,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.accepted_s
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.sysctl.unit import UNIT
 from tests import pki
 from tests.pki import ControlPlane, text
+from tests.unit.fakes.asked import read_asked
 from tests.unit.fakes.fake_host import FakeHost, Killed
 
 SWAP = "/proc/sys/vm/swappiness"
@@ -368,7 +368,7 @@ def test_an_invalid_assignment_holds_nothing_even_if_signed(host: FakeHost, chan
     assert failure["reason"] == "invalid-assignment"
     assert told in failure["message"]
     assert result["holds"] == []
-    assert StateFiles(host).accepted_input()["devices"]["assignments"] == []
+    assert read_asked(host)["devices"]["assignments"] == []
 
 
 # -- trust files that another account can write

@@ -458,7 +458,7 @@ def probe_records(host: Host) -> Records:
     reboot: dict[str, str] = {}
     try:
         state_files.applied()
-        state_files.accepted_input()
+        state_files.asked()
         follow_ups = {unit: tuple(sorted(state_files.history(unit).follow_ups)) for unit in (*ORDER, DEVICES)}
         reboot = state_files.reboot_reasons()
     except StepFailed as error:

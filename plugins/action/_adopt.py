@@ -16,9 +16,10 @@ from ..module_utils.errors import Refused
 from ..plugin_utils.files import PUBLIC, write_atomically
 from ..plugin_utils.fleet import adopted
 from ..plugin_utils.play_hosts import included_hosts
+from ..plugin_utils.roles.layer_names import is_layer
 from ..plugin_utils.transport.action import ProgramAction
 
-OTHER_SOURCES = ("bcd_converge_units", "bcd_converge_wire_units", "bcd_converge_overrides", "bcd_converge_signed_spec")
+OTHER_SOURCES = ("bcd_converge_units", "bcd_converge_wire_units", "bcd_converge_signed_spec")
 OTHER_SOURCE_WARNING = (
     "The inventory already sets bcd_converge_units or another source of units for {hosts}, which can take precedence "
     "over {path}. Remove those variables before you converge."
@@ -75,4 +76,4 @@ class ActionModule(ProgramAction):
 def _has_other_source(variables: Mapping[str, Any]) -> bool:
     """Return whether the host has units that may not come from an earlier adoption."""
     is_adopted = any(group.startswith(adopted.GROUP_PREFIX) for group in variables["group_names"])
-    return not is_adopted and any(name in variables for name in OTHER_SOURCES)
+    return not is_adopted and any(name in OTHER_SOURCES or is_layer(name) for name in variables)

@@ -49,7 +49,7 @@ class ActionModule(RoleSectionAction):
         return False
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        host = Variables(task_vars, self._templar)
+        host = Variables(task_vars, self._templar, self._task)
         if reason := selection(task_vars, self._task.tags).skip_reason:
             return skipped(reason)
         run = partial(self._discover_and_converge, host, task_vars)

@@ -49,7 +49,7 @@ class ActionModule(cdi_holds.ActionModule):
         return bool(self._task.args.get("plan") or self._task.args.get("release"))
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
-        host = Variables(task_vars, self._templar)
+        host = Variables(task_vars, self._templar, self._task)
         self.batch = self.batch or Batch.load(task_vars["inventory_hostname"])
         return with_reply(
             host,

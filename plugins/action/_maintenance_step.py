@@ -71,6 +71,7 @@ from ..plugin_utils.roles.failure import wants_brief_failure
 from ..plugin_utils.roles.maintenance_settings import BY_OPTION, ChangeOptions, Playbook, VerificationOptions
 from ..plugin_utils.roles.names import check_names, check_patch_names
 from ..plugin_utils.roles.options import ONLY, read_known_units, read_section_options
+from ..plugin_utils.roles.section_writer import section_writer
 from ..plugin_utils.roles.tags import selection
 from ..plugin_utils.templates import as_data, defuse_templates
 from ..plugin_utils.terminal.plain_lines import show
@@ -101,7 +102,7 @@ class ActionModule(RoleSectionAction):
         self.host = str(self.args.get("host") or task_vars["inventory_hostname"])
         if self._task.delegate_to:
             connect_to_delegate(self, task_vars, PROGRAM_PASS)
-        self.variables = Variables(task_vars, self._templar)
+        self.variables = Variables(task_vars, self._templar, self._task)
         self.link = ActionLink(self, self.ledger, self.host, task_vars)
         self.remote = RemoteHost(self.link)
         self.is_in_real_run = False  # the assessment has found neither check mode nor a dry run
@@ -191,6 +192,7 @@ class ActionModule(RoleSectionAction):
         if self.playbook in REBOOTING:  # the plan after the reboot needs these variables, so they are checked now
             section = read_reboot_section(self.variables)
             read_section_options(self.variables, self.OPTIONS.keys() - {"units", "generation", "only"}, selection({}))
+            section_writer(self.variables, is_shipped=True)
             known = read_known_units(self.variables)
             self.link.known = known if isinstance(known, list) else []
             return section
@@ -198,9 +200,12 @@ class ActionModule(RoleSectionAction):
             self.link.keep_units = boolean(self.variables.get("bcd_converge_keep_units"), strict=False)
         if self.args["step"] == "assess":
             self.ledger.write("spec-units", self.host, query_spec_units(self.remote, self.variables))
-        if sent := self._spec_units():
-            return sent.section(self.variables, change)
-        return read_rollout_section(self.variables, change)
+        sent = self._spec_units()
+        section = sent.section(self.variables, change) if sent else read_rollout_section(self.variables, change)
+        source = section_writer(self.variables, is_shipped=True, with_removals=not sent)
+        if self.args["step"] == "assess":
+            self.ledger.write("source", self.host, source)  # for the marks, which other hosts' tasks write too
+        return section._replace(source=source)
 
     def _spec_units(self) -> SpecUnits | None:
         saved = self.ledger.read("spec-units", self.host)

@@ -40,7 +40,7 @@ class ActionModule(RoleSectionAction):
         self.batch: Batch = Batch()
         self.parts: dict[str, Result] = {}
         try:
-            self._plan(Variables(task_vars or {}, self._templar))
+            self._plan(Variables(task_vars or {}, self._templar, self._task))
         finally:
             remove_temporary_directory(self)
         if hasattr(self, "register_host_variables"):
@@ -80,7 +80,9 @@ class ActionModule(RoleSectionAction):
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         run = partial(self._run_with, self._options, task_vars)
-        return with_reply(Variables(task_vars, self._templar), "host", run, is_plan=True, is_first=self._is_first)
+        return with_reply(
+            Variables(task_vars, self._templar, self._task), "host", run, is_plan=True, is_first=self._is_first
+        )
 
     def _plan_holds(self, host: Variables) -> None:
         self._add(HOLDS, partial(self._run, HOLDS, {"plan": True}, host.extended({UNITS: as_data(self.parts[UNITS])})))

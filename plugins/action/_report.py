@@ -49,7 +49,7 @@ class ActionModule(ActionBase):
         variables = task_vars or {}
         if params["step"] == "write":
             return self._write(params, variables)
-        host = Variables(variables, self._templar)
+        host = Variables(variables, self._templar, self._task)
         return judge_status(self._task, host) if params["source"] == STATUS else judge_plan(host)
 
     def _write(self, params: Mapping[str, Any], variables: Mapping[str, Any]) -> dict[str, Any]:

@@ -24,7 +24,8 @@ description:
     A typed label wins over a discovered one. C(select) sees only typed labels.
   - A key of C(hosts) may be an Ansible host range, such as C(gpu-[01:04]). Its value holds ordinary host variables.
   - A pool's C(policy) generates units. C(sharing.replicas) defaults to 10 for C(mps) and 4 for C(timeslice).
-  - A pool's C(overrides) are merged over its units, and a host's C(bcd_converge_overrides) over the result.
+  - A pool's C(overrides) are merged over its units, then each C(bcd_converge_overrides_*) of a host in the order of
+    the names, and its C(bcd_converge_overrides) last.
   - The value of a setting or label may be a template, which is rendered with each host's variables. It cannot be a
     C(!vault) value, because settings appear in plans and reports.
   - An invalid FleetConfig ends the run before any task starts, so that no command runs on a partial or empty inventory.

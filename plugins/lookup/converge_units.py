@@ -11,7 +11,8 @@ short_description: Return the units that the bcd_converge role would apply to a 
 version_added: 1.0.0
 description:
   - Reads C(bcd_converge_units), C(bcd_converge_wire_units) or C(bcd_converge_signed_spec), and merges
-    C(bcd_converge_overrides) over it as the role does. A signature is not verified.
+    each C(bcd_converge_overrides_*) and then C(bcd_converge_overrides) over it, as the role does.
+    A signature is not verified.
   - It fails if the host has none of the three, or if one of these variables cannot be rendered.
 options:
   _terms:

@@ -55,15 +55,16 @@ class InvalidVariable(AnsibleActionFail):  # type: ignore[misc]
 
 @dataclass(frozen=True)
 class Variables:
-    """A host's unrendered variables, and the templar that renders them."""
+    """A host's unrendered variables, and the templar that renders them. `task` tells where they come from."""
 
     values: Mapping[str, Any]
     templar: Any
+    task: Any = None
 
     def extended(self, more: Mapping[str, Any]) -> Variables:
         """Return these variables with others on top. Before 2.19, lookups in a copy of the templar would lack those."""
         self.templar.available_variables = values = {**self.values, **more}
-        return Variables(values, self.templar)
+        return Variables(values, self.templar, self.task)
 
     def get(self, name: str, shows_cause: bool = False) -> Any:
         """Return the rendered variable, or UNSET. Raises InvalidVariable."""

@@ -14,6 +14,7 @@ from collections import Counter
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.action import _devices
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.layer_names import documented_name
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.maintenance_settings import SETTINGS, SHARED
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport import role_section
@@ -90,4 +91,5 @@ def test_every_named_variable_exists() -> None:
     files = [*TOP.glob("plugins/**/*.py"), *TOP.glob("playbooks/**/*.yml"), *TOP.glob("roles/**/*.yml")]
     code = "\n".join(path.read_text(encoding="utf-8") for path in files)
     tags = {f"bcd_{path.name}" for path in TOP.glob("plugins/module_utils/units/*/")}
-    assert {name for name in re.findall(r"\bbcd_\w+", manual) if name not in code} <= tags | SETTABLE
+    named = map(documented_name, re.findall(r"\bbcd_\w+", manual))
+    assert {name for name in named if name not in code} <= tags | SETTABLE

@@ -24,9 +24,9 @@ from ...module_utils.limits import check_limits
 from ...module_utils.units.normalize import merge_units, normalize_units
 from ...module_utils.units.registry import refuse_unknown
 from ...module_utils.units.settings import refusal
+from ..roles.layer_names import OVERRIDES
 
 UNITS = "bcd_converge_units"
-OVERRIDES = "bcd_converge_overrides"
 GROUP_PREFIX = "bcd_adopted_"
 FIRST_LINE = "# Written by bettercompute.bcd.adopt, which keeps an edited file. {}\n"
 MERGED_LEVELS = 3  # overrides merge into units, their settings, and the mappings among those

@@ -16,6 +16,7 @@ from ansible.plugins.inventory import expand_hostname_range
 
 from ...module_utils.formats.coercion import to_int
 from ...module_utils.limits import MAX_VALUES
+from ..roles.layer_names import layer_names
 from .document import with_templates
 from .errors import (
     InputError,
@@ -30,7 +31,7 @@ from .errors import (
 )
 from .label_expression import parse
 from .labels import FIXED_LABELS, label_errors
-from .overrides import HOST_OVERRIDES, POOL_OVERRIDES, override_errors, pool_override_errors
+from .overrides import POOL_OVERRIDES, override_errors, pool_override_errors
 from .policy import LAYOUT, ProfileUnit, null_value_error, policy_units, pool_layout, profile_units
 from .sources import group_word
 
@@ -118,7 +119,7 @@ def _checked_variables(given: Any) -> Any:
         return {}
     if not isinstance(given, Mapping):
         return given
-    checked = {key: given[key] for key in (LABELS, HOST_OVERRIDES) if key in given}
+    checked = {key: given[key] for key in (LABELS, *layer_names(given)) if key in given}
     if "ansible_host" in given:  # only its presence is checked, and it may be vaulted
         checked["ansible_host"] = None
     return checked
@@ -301,7 +302,8 @@ def _check_hosts(pool: Mapping[str, Any], path: str, pool_paths: dict[str, str],
             continue
         if LABELS in variables:
             errors += label_errors(variables[LABELS], child_path(host_path, LABELS), pool)
-        errors += override_errors(variables.get(HOST_OVERRIDES), child_path(host_path, HOST_OVERRIDES))
+        for layer in layer_names(variables):
+            errors += override_errors(variables[layer], child_path(host_path, layer))
 
 
 def _group_collisions(config: Mapping[str, Any], key: str) -> Iterable[InputError]:

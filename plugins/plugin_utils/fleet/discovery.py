@@ -20,6 +20,7 @@ from ansible import constants
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.formats.coercion import _from_json
+from ..roles.layer_names import layer_names
 from ..templates import is_plain
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .errors import fold_key
@@ -187,14 +188,14 @@ def _would_remove(unit: str, facts: Mapping[str, Any], variables: Variables) -> 
 
 def _is_overridden(unit: str, variables: Variables) -> bool:
     """Return whether the policy or the overrides decide on the unit, whatever its `when` says."""
-    from .overrides import HOST_OVERRIDES, POOL_OVERRIDES  # these load every unit's checks
+    from .overrides import POOL_OVERRIDES  # these load every unit's checks
     from .policy import policy_units
 
     pool = _mapping(variables, variables.values.get("bcd_pool_config"))
     decided = [
         *policy_units(_mapping(variables, pool.get("policy")), "$")[1],
         *(name for name, changes in _mapping(variables, pool.get(POOL_OVERRIDES)).items() if changes is None),
-        *_mapping(variables, variables.values.get(HOST_OVERRIDES)),
+        *(name for layer in layer_names(variables.values) for name in _mapping(variables, variables.values[layer])),
     ]
     return unit in map(_unit_name, decided)
 

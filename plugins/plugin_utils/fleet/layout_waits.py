@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import reduce
 from typing import Any, NamedTuple
 
 from ...module_utils.engine.outcome import Pending
@@ -29,7 +30,7 @@ class Gate(NamedTuple):
     pool: Any
     profile: Any
     labels: Any
-    overridden: dict[str, Any] | None = None  # the settings of mig-layout, if bcd_converge_overrides changes them
+    overridden: dict[str, Any] | None = None  # the settings of mig-layout, if the host's overrides change them
 
     def passed(self, gpus: Any) -> tuple[dict[str, Any], str]:
         """Return the option to replace for a host with these GPUs, and a description of the wait; or {} and ""."""
@@ -120,12 +121,12 @@ def _layout_text(layout: Any) -> str:
 
 
 def gate_of(
-    params: Mapping[str, Any], sources: Callable[[], Sequence[Any]], overrides: Callable[[], Mapping[str, Any]]
+    params: Mapping[str, Any], sources: Callable[[], Sequence[Any]], layers: Callable[[], Iterable[Mapping[str, Any]]]
 ) -> Gate | None:
-    """Return a Gate if validated, unsigned options request the pool's layout, with or without the host's
-    `overrides`.
+    """Return a Gate if validated, unsigned options request the pool's layout, with or without the host's overrides.
 
-    `sources` returns the host's pool, profile and labels. Raises InvalidInput if these are invalid.
+    `sources` returns the host's pool, profile and labels, and `layers` its overrides. Raises InvalidInput if these
+    are invalid.
     """
     try:
         params = normalize_section_options(params)
@@ -141,7 +142,6 @@ def gate_of(
         return None
     if requested == pool_units[MIG_LAYOUT]:
         return Gate(params, pool, profile, labels)
-    is_overridden = requested == merge_units(pool_units, overrides()).get(MIG_LAYOUT) and not refusal(
-        MIG_LAYOUT, requested
-    )
+    overridden = reduce(merge_units, layers(), pool_units).get(MIG_LAYOUT)
+    is_overridden = requested == overridden and not refusal(MIG_LAYOUT, requested)
     return Gate(params, pool, profile, labels, requested) if is_overridden else None

@@ -17,7 +17,6 @@ from .policy import unknown_unit_error
 from .unit_errors import settings_errors
 
 POOL_OVERRIDES = "overrides"
-HOST_OVERRIDES = "bcd_converge_overrides"
 
 
 def override_errors(overrides: Any, path: str, words: Collection[str] = (ABSENT, UNMANAGED)) -> list[InputError]:

@@ -16,7 +16,7 @@ from ..variables import UNSET, InvalidVariable, Variables
 from .options import read_choice
 from .signed_spec import read_unverified
 from .units import SIGNED_SPEC
-from .writers import is_hosts_variable
+from .writers import Origins
 
 PREFIX = "bcd_devices_"
 ASSIGNMENTS, OWN_SPEC, EVENTS_URL = (PREFIX + name for name in ("assignments", "signed_spec", "events_url"))
@@ -24,7 +24,7 @@ FAIL_ON_VARIABLE = f"{PREFIX}fail_on"
 CONDITION_EVENTS = "bcd_config_condition_events"
 FROM_NODE_SPEC = ("complete", "node_spec", "rejected", "describe_node", "describe_units")
 # The role acknowledges what it has delivered, and fails only after that.
-MODULE_ONLY = ("acknowledge", "fail_on", "max_disruption", "planned_changes", "writer", *FROM_NODE_SPEC)
+MODULE_ONLY = ("acknowledge", "fail_on", "max_disruption", "planned_changes", "writer", "writer_name", *FROM_NODE_SPEC)
 
 
 def read_holds_options(host: Variables, spec: Mapping[str, Any], is_plan: bool = False) -> dict[str, Any] | None:
@@ -51,11 +51,20 @@ def _read_input(host: Variables, spec: Mapping[str, Any], is_plan: bool) -> dict
     if OWN_SPEC not in host.values and (shared := host.get(SIGNED_SPEC)) not in (None, UNSET):
         options["signed_spec"] = shared
     if "assignments" in options:
-        writer = "inventory" if is_hosts_variable(host, ASSIGNMENTS) else "task"
-        return {**options, **spec_options(host), "writer": writer}
+        return {**options, **spec_options(host), **_writer_options(host)}
     body = read_unverified(options.get("signed_spec"))
     # An unreadable signed spec counts as managed, so that the host refuses it.
     return options if "signed_spec" in options and (not body or "devices" in body) else None
+
+
+def _writer_options(host: Variables) -> dict[str, str]:
+    """A named call releases the holds that it lacks, as the inventory does."""
+    origins = Origins(host)
+    writer = origins.writer_of(ASSIGNMENTS)
+    origins.warn_of_ignored_name([writer], ASSIGNMENTS)
+    if writer.name:
+        return {"writer": "inventory", "writer_name": writer.name}
+    return {"writer": "inventory" if writer.is_inventory else "task"}
 
 
 def _read_options(host: Variables, spec: Mapping[str, Any], without: tuple[str, ...] = ()) -> dict[str, Any]:

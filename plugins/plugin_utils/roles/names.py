@@ -15,12 +15,13 @@ from ansible.parsing.dataloader import DataLoader
 from ansible.utils.vars import load_extra_vars
 
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
+from .layer_names import LAYER_PREFIX, OVERRIDES, is_layer, layer_names
 from .maintenance_settings import ALL, BY_OPTION, OWN_NAMES, SETTINGS, SHARED, SHARED_NAMES
 
 COLLECTION = Path(__file__).parents[3]
 # The variables that a user sets, by prefix. A test compares them with the manual of each release.
 INPUTS = {
-    "bcd": "hosts labels pool site class adopt_file ignore_project_vars",
+    "bcd": "hosts labels pool site class adopt_file ignore_project_vars writer",
     "bcd_agent": "state",
     "bcd_awx": """api approval_timeout become credentials delay drift drift_enabled extra_vars fleet forks image name
         node_specs organization password playbooks project_branch project_credential project_url rollout
@@ -80,6 +81,8 @@ def check_names(variables: Variables, is_dry: bool, playbook: str = "") -> list[
     """
     warnings = []
     for name in sorted(name for name in map(str, variables.values) if OURS.match(name) or "dry" in name.lower()):
+        if is_layer(name):
+            continue
         if _asks_for_dry_run(variables, name, playbook):
             warnings.append(_require_dry_run(variables, name, is_dry, playbook))
         elif OURS.match(name) and name not in KNOWN and not _is_in_use(variables, name):
@@ -117,7 +120,7 @@ def check_patch_names(variables: Variables) -> None:
     """Raise InvalidVariable for a setting that the playbook patch would ignore, such as bcd_patch_windows."""
     own = [known for known in OWN_NAMES if known.startswith(PATCH_PREFIX)]
     for name in sorted(name for name in map(str, variables.values) if OURS.match(name) and name not in KNOWN):
-        if is_empty(variables.values[name]) or _is_in_use(variables, name):
+        if is_layer(name) or is_empty(variables.values[name]) or _is_in_use(variables, name):
             continue
         if name.startswith(PATCH_PREFIX) or _is_typo(name, ONLY_OF_PATCH):
             like_reboot = name.replace(PATCH_PREFIX, "bcd_reboot_")
@@ -221,7 +224,8 @@ def _is_in_use(variables: Variables, name: str) -> bool:
     value = variables.values[name]
     if isinstance(value, Mapping) and "changed" in value:
         return True
-    templates = repr([variables.values[known] for known in SETTABLE if known in variables.values])
+    inputs = (*SETTABLE, *layer_names(variables.values))
+    templates = repr([variables.values[known] for known in inputs if known in variables.values])
     return re.search(rf"\b{re.escape(name)}\b", templates) is not None
 
 
@@ -238,11 +242,23 @@ def _describe_unknown(name: str, playbook: str) -> str:
 def _intended_names(name: str, playbook: str) -> list[str]:
     if _resembles_dry_run(name, playbook):
         return [f"bcd_{playbook}_dry_run"] if playbook else []
+    if layer := _intended_layer(name):
+        return [layer]
     option = name.lower().removeprefix("bcd_")
     if own := OWN_NAMES & {name.replace(SHARED, f"bcd_{prefix}_") for prefix in ALL}:
         return sorted(own)
     with_prefix = SETTABLE & {f"bcd_{prefix}_{option}" for prefix in (playbook, "converge", "devices")}
     return sorted(with_prefix) or get_close_matches(name.lower(), SETTABLE, 1, 0.8)
+
+
+def _intended_layer(name: str) -> str:
+    """Return the layer of overrides that a name such as bcd_converge_override_gpus stands for, or ""."""
+    words = name.split("_")
+    for count in (3, 2):
+        start = "_".join(words[:count])
+        if words[count:] and _is_typo(start, [OVERRIDES, OVERRIDES.replace("_converge", "")]):
+            return LAYER_PREFIX + "_".join(words[count:])
+    return ""
 
 
 @cache

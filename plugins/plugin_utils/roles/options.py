@@ -15,6 +15,7 @@ from ...module_utils.formats.coercion import to_list
 from ...module_utils.formats.text import join_words
 from ...module_utils.units.normalize import normalize_unit_name
 from ..variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
+from .section_writer import OPTIONS as WRITER_OPTIONS
 from .tags import Selection, selection
 from .units import named_units, read_section
 
@@ -27,9 +28,8 @@ MODULE_ONLY = (
     "if_converged",
     "complete",
     "node_spec",
-    "writer",
-    "overridden_units",
     "planned_releases",
+    *WRITER_OPTIONS,
 )
 
 

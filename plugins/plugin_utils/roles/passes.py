@@ -16,8 +16,8 @@ from ...module_utils.engine.unit_names import in_order
 STATUS = "bcd_converge_status"
 UNSAVED_FACTS = "discovered"  # the key of a failed result for the facts of discovery
 STATUS_KEYS = (
-    *("agent", "changed", "converge_again", "health", "inventory", "msg", "reboot_now", "reboot_required", "removed"),
-    *("removing", "secrets_needed", "section", "state", "todo", "unconverged", "units"),
+    *("agent", "changed", "converge_again", "dropped", "health", "inventory", "msg", "reboot_now", "reboot_required"),
+    *("removed", "removing", "secrets_needed", "section", "state", "todo", "unconverged", "units"),
 )
 
 
@@ -83,6 +83,9 @@ def _merge_unit(earlier: UnitResult | None, later: UnitResult) -> UnitResult:
         return earlier
     if "advice" in earlier:
         later = {**later, "advice": list(dict.fromkeys((*earlier["advice"], *later.get("advice", ()))))}
+    if "removed_settings" in earlier:
+        removed = (*earlier["removed_settings"], *later.get("removed_settings", ()))
+        later = {**later, "removed_settings": list(dict.fromkeys(removed))}
     if not earlier["changed"]:
         return later
     return {

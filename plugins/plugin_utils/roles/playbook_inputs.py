@@ -10,9 +10,11 @@ from typing import Any
 
 from ..node_spec.launch import SPECS
 from ..node_spec.source import SPEC_DIR, SPEC_FILE
+from .layer_names import OVERRIDES, documented_name, layer_names
 from .maintenance_settings import SETTINGS, SHARED
 from .names import INPUTS, NODE_SPECS, TRUE
-from .units import OVERRIDES, SIGNED_SPEC, UNITS, WIRE_UNITS
+from .units import SIGNED_SPEC, UNITS, WIRE_UNITS
+from .writers import WRITER
 
 
 def _named(*subjects: str) -> set[str]:
@@ -20,10 +22,10 @@ def _named(*subjects: str) -> set[str]:
 
 
 SOURCES = {UNITS, WIRE_UNITS, SIGNED_SPEC}
-SECTION = {*SOURCES, OVERRIDES, *NODE_SPECS}
+SECTION = {*SOURCES, OVERRIDES, WRITER, *NODE_SPECS}
 HOLDS = _named("devices") | {"bcd_config_condition_events"}
 LABELS = {"bcd_labels", "bcd_fleet_discovery"}
-ROLES = _named("converge", "node") | HOLDS | LABELS
+ROLES = _named("converge", "node") | HOLDS | LABELS | {WRITER}
 REPORT = _named("report") | {"bcd_pool", "bcd_site", "bcd_class"}
 MAINTENANCE = _named("verify") | {"bcd_pool", "bcd_site", "bcd_converge_max_disruption"}
 NOT_FOR_ROLLOUT = {f"bcd_converge_{name}" for name in "fail_on force_leave ignore_rollout spare_driver".split()}
@@ -50,19 +52,21 @@ def variables_read(playbook: str, values: Mapping[str, Any]) -> set[str]:
     """Return the names that the playbook would read on a host that already has these variables."""
     names = READS[playbook] | _maintenance_options(playbook, values)
     if any(source in values for source in (SPECS, SPEC_DIR, SPEC_FILE)):
-        names -= {*SOURCES, "bcd_devices_assignments", "bcd_devices_signed_spec"}
+        names -= {*SOURCES, WRITER, "bcd_devices_assignments", "bcd_devices_signed_spec"}
     else:
         names -= {"bcd_node_status_dir"}
         if playbook == "reboot" and SOURCES.isdisjoint(values):  # it verifies the host's last applied section
-            names -= {*SOURCES, OVERRIDES}
+            names -= {*SOURCES, OVERRIDES, WRITER}
     if "bcd_pool_config" not in values:
         names -= LABELS
+    if OVERRIDES in names:
+        names.update(layer_names(values))
     return names
 
 
 def decides_changes(playbook: str, name: str) -> bool:
     """Return False for a variable that a playbook only compares the host with. A reboot applies no new section."""
-    return playbook not in ("patch", "reboot") or name not in SECTION
+    return playbook not in ("patch", "reboot") or documented_name(name) not in SECTION
 
 
 def is_dry_run(playbook: str, values: Mapping[str, Any]) -> bool:

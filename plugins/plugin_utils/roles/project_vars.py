@@ -30,6 +30,7 @@ from ..fleet.launch import FOLDERS, inventory_folders
 from ..site_playbooks import READ_ONLY, Route
 from ..templates import as_template
 from ..variables import Variables
+from .layer_names import documented_name
 from .names import COLLECTION, TRUE
 from .playbook_inputs import HOLDS, decides_changes, is_dry_run, variables_read
 from .tags import selects_only_units
@@ -113,7 +114,7 @@ class Project:
             read -= HOLDS
         given = _comparable([values[name] for name in read if name in values])
         in_templates = re.findall(r"bcd_\w+", str(given))
-        wanted = [name for name in names if name in read or name in in_templates]
+        wanted = [name for name in names if documented_name(name) in read or name in in_templates]
         return wanted if wanted and not self._is_skipped(route.conditions, values) else []
 
     def _is_skipped(self, conditions: Sequence[str], values: Mapping[str, Any]) -> bool:

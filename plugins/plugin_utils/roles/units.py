@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A host's units from its NodeSpec or the role's variables, with bcd_converge_overrides merged over them."""
+"""A host's units from its NodeSpec or the role's variables, with the layers of overrides merged over them."""
 
 from __future__ import annotations
 
@@ -14,17 +14,18 @@ from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.engine.wire import decode
 from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
-from ...module_utils.formats.text import shorten
+from ...module_utils.formats.text import join_words, shorten
 from ...module_utils.units.normalize import merge_units, normalize_units
 from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
+from .layer_names import OVERRIDES, layer_names
 from .signed_spec import read_unverified
-from .writers import is_hosts_variable
 
 UNITS = "bcd_converge_units"
 WIRE_UNITS = "bcd_converge_wire_units"
-OVERRIDES = "bcd_converge_overrides"
 SIGNED_SPEC = "bcd_converge_signed_spec"
+
+Layers = dict[str, dict[Any, Any]]  # overrides by their variable, in the order in which they merge
 
 
 def read_section(variables: Variables) -> dict[str, Any]:
@@ -35,67 +36,83 @@ def read_section(variables: Variables) -> dict[str, Any]:
         wire_units = variables.get_parsed(WIRE_UNITS)
         units = _read_units(variables, has_wire_units=wire_units is not UNSET)
         signed_spec = variables.get(SIGNED_SPEC)
-    overrides = read_overrides(variables)
-    if overrides and signed_spec is not UNSET and signed_spec is not None:
+    layers = read_layers(variables)
+    if layers and signed_spec is not UNSET and signed_spec is not None:
         raise InvalidVariable(
-            f"{OVERRIDES} cannot be used with {SIGNED_SPEC}. Merge the overrides before signing, with the "
-            "bettercompute.bcd.converge_units lookup, and set them to {} for the role."
+            f"{join_words(layers)} cannot be used with {SIGNED_SPEC}. Merge the overrides before signing, with the "
+            f"bettercompute.bcd.converge_units lookup, and set {OVERRIDES} to {{}} for the role."
         )
-    # A NodeSpec removes whatever it lacks.
-    removals = {} if spec else {unit: OVERRIDDEN for unit in ORDER if overrides.get(unit, UNSET) is None}
-    try:
-        if overrides and units is not UNSET:
-            units = {**merge_units(units, overrides), **removals}
-        if overrides and wire_units is not UNSET:
-            wire_units = [*_merge_wire_units(wire_units, overrides), *_to_wire(removals)]
-    except Refused as error:
-        raise InvalidVariable(f"{OVERRIDES} cannot be merged over the units: {error.message}") from None
+    for name, layer in layers.items():
+        try:
+            if units is not UNSET:
+                units = merge_units(units, layer)
+            if wire_units is not UNSET:
+                wire_units = _merge_wire_units(wire_units, layer)
+        except Refused as error:
+            raise InvalidVariable(f"{name} cannot be merged over the units: {error.message}") from None
+    removals = {} if spec else _nulled_units(layers)  # a NodeSpec removes whatever it lacks
+    if removals and units is not UNSET:
+        units = {**units, **removals}
+    if removals and wire_units is not UNSET:
+        wire_units = [*wire_units, *_to_wire(removals)]
     options = {"units": units, "wire_units": wire_units, "signed_spec": signed_spec}
     return {name: value for name, value in options.items() if value is not UNSET}
+
+
+def _nulled_units(layers: Layers) -> dict[str, str]:
+    """Return the word OVERRIDDEN for each unit that is null in the last layer that names it."""
+    last = {unit: changes for layer in layers.values() for unit, changes in layer.items()}
+    return {unit: OVERRIDDEN for unit in ORDER if last.get(unit, UNSET) is None}
+
+
+def read_units_below_layers(variables: Variables) -> dict[Any, Any]:
+    """Return the units of the role's variables without any overrides. Raises InvalidVariable."""
+    wire_units = variables.get_parsed(WIRE_UNITS)
+    if wire_units is UNSET:
+        units = _read_units(variables, has_wire_units=False)
+        return {} if units is UNSET else dict(units)
+    decoded = named_units({"wire_units": wire_units})
+    return {unit: settings for unit, settings in decoded.items() if isinstance(settings, Mapping)}
+
+
+def has_signed_spec(variables: Variables) -> bool:
+    """Return whether the host's units come in a signed spec. Raises InvalidVariable."""
+    spec = read_node_spec(variables)
+    signed_spec = spec.host.get("signed_spec") if spec else variables.get(SIGNED_SPEC)
+    return signed_spec is not UNSET and signed_spec is not None
 
 
 def section_source(variables: Variables) -> dict[str, Any]:
     """Return the options that tell a host how its section relates to NodeSpecs. Raises InvalidVariable."""
     options = spec_options(variables)
-    if options.get("node_spec") != "expected" or not read_overrides(variables):
+    if options.get("node_spec") != "expected" or not read_layers(variables):
         return options
     has_only_overrides = _read_units(variables, has_wire_units=WIRE_UNITS in variables.values) == {}
     return {"node_spec": "overrides"} if has_only_overrides else options
 
 
-def section_writer(variables: Variables, is_shipped: bool) -> dict[str, Any]:
-    """Return the options that say whose the section is, and so what it removes. Raises InvalidVariable.
+def read_layers(variables: Variables) -> Layers:
+    """Return the overrides that are not empty, each by canonical unit name. Raises InvalidVariable.
 
-    Without them, a host takes the section for a task's. `is_shipped`: only the shipped playbooks run the task.
+    Beside a signed spec, `bcd_converge_overrides: {}` says that the spec includes all layers.
     """
-
-    def is_hosts(name: str) -> bool:
-        return is_shipped or is_hosts_variable(variables, name)
-
-    if read_node_spec(variables):
+    names = layer_names(variables.values)
+    if len(names) > 1 and variables.get_parsed(OVERRIDES) == {} and has_signed_spec(variables):
         return {}
-    options: dict[str, Any] = {}
-    values = variables.values
-    has_own_units = is_hosts(UNITS) and is_hosts(WIRE_UNITS)
-    if has_own_units:
-        is_fleets = "bcd_pool_config" in values and "host_units" in str(values.get(UNITS)) and WIRE_UNITS not in values
-        options["writer"] = "fleet" if is_fleets else "inventory"
-    if is_hosts(OVERRIDES) != has_own_units and (overrides := read_overrides(variables)):
-        options["overridden_units"] = merge_units({}, overrides)
-    return options
+    layers = {name: _read_layer(variables, name) for name in names}
+    return {name: layer for name, layer in layers.items() if layer}
 
 
-def read_overrides(variables: Variables) -> dict[Any, Any]:
-    """Return the overrides by canonical unit name, {} if there are none. Raises InvalidVariable."""
-    overrides = variables.get_parsed(OVERRIDES)
+def _read_layer(variables: Variables, name: str) -> dict[Any, Any]:
+    overrides = variables.get_parsed(name)
     if overrides is UNSET or is_empty(overrides):
         return {}
     if not isinstance(overrides, Mapping):
-        raise InvalidVariable(f"Invalid {OVERRIDES} {_excerpt(overrides)}: use a mapping of unit names to settings.")
-    for path in _rendered_nulls(variables.values[OVERRIDES], overrides, OVERRIDES):
+        raise InvalidVariable(f"Invalid {name} {_excerpt(overrides)}: use a mapping of unit names to settings.")
+    for path in _rendered_nulls(variables.values[name], overrides, name):
         raise InvalidVariable(f"{path} is a template that renders null. To remove the setting, use a literal null.")
     try:
-        return normalize_keys(overrides, ORDER, OVERRIDES)
+        return normalize_keys(overrides, ORDER, name)
     except Refused as error:
         raise InvalidVariable(error.message) from None
 
@@ -118,8 +135,8 @@ def missing_section_error(variables: Variables) -> InvalidVariable:
             f"The host has bcd_pool {variables.get('bcd_pool')}, but the FleetConfig was read before the host's "
             "inventory source, or not at all. List it after that source (-i hosts.yml -i fleet.yml)."
         )
-    elif read_overrides(variables):
-        fix = f"Set it to the units that {OVERRIDES} overrides, or to {{}} if there are none."
+    elif layers := read_layers(variables):
+        fix = f"Set it to the units that {next(iter(layers))} overrides, or to {{}} if there are none."
     elif "bcd_devices_assignments" in variables.values:
         fix = f"Set it to the host's units. To manage only holds, use the role bcd_devices or a NodeSpec ({SPEC_DIR})."
     else:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
@@ -25,8 +26,9 @@ from ..report.host_facts import after_release, as_unit, devices_of, is_devices_r
 from ..report.messages import describe_progress, describe_rollout, mask_host_name, name_units, unmask_host_name
 from ..report.shapes import TEXT, Each, Maybe, maybe
 from ..sentences import sentences
-from .changes import describe_unlisted
+from .changes import describe_removed_settings
 from .layout import HANGING_INDENT, format_table, wrap
+from .other_settings import OtherSettings
 from .plans import describe_plan, planned_steps
 from .text import sanitize, truncate
 from .waits import IS_LOCAL, Caller, Remedy, planned_remedy_of, remedy_of
@@ -64,7 +66,8 @@ class PassReport:
         self._changed: dict[str, list[str]] = {}
         self._would_change: dict[str, list[str]] = {}
         self._removed: dict[str, list[str]] = {}
-        self._unlisted: dict[str, list[str]] = {}
+        self._removed_settings: dict[str, list[str]] = {}  # by host, a line for each unit's result
+        self._others: defaultdict[str, OtherSettings] = defaultdict(OtherSettings)
         self._released: dict[str, list[str]] = {}
         self._task_errors: dict[str, list[str]] = {}
         self._survivors: set[str] = set()  # hosts whose errors were all ignored or rescued
@@ -112,6 +115,7 @@ class PassReport:
         else:
             return False
         self._add_host(host, result, units, planned)
+        self._add_writers(host, result, units, predicted)
         normalized = list(map(_normalize_with_hints, units))
         caller = Caller(is_role, bool(result.get(IS_LOCAL))).after({"units": normalized, "rollout": rollout_of(result)})
         for unit in normalized:
@@ -132,6 +136,15 @@ class PassReport:
         if repaired := _agent_actions(result):
             self._repaired[host] = repaired
 
+    def _add_writers(
+        self, host: str, result: Mapping[str, Any], units: list[Mapping[str, Any]], predicted: bool
+    ) -> None:
+        """Record the settings that a result removes, and those that its input lacks."""
+        self._others[host].add(result, [str(unit["unit"]) for unit in units])
+        for unit in units:
+            if names := maybe(unit.get("removed_settings"), Each(TEXT)):
+                _extend(self._removed_settings, host, [describe_removed_settings(str(unit["unit"]), names, predicted)])
+
     def _add_unit(self, host: str, unit: _Unit) -> None:
         name = unit["unit"]
         self._units[host][name] = _merge_results(self._units[host].get(name), unit)
@@ -146,7 +159,6 @@ class PassReport:
         """Record the state of a whole section, and return its units."""
         self._unresolved.discard(host)
         self._rollouts[host] = rollout_of(result)
-        self._unlisted[host] = maybe(result.get("unlisted"), Each(TEXT)) or []
         self._broken_boots[host] = summary.broken_boot_message(result["section"].get("conditions") or ())
         units = [unit for unit in result.get("units") or () if isinstance(unit, Mapping) and _is_unit(unit)]
         if not units and result["section"].get("state") != summary.CONVERGED:
@@ -361,10 +373,11 @@ class PassReport:
         left = [unit for unit in self._units_of(host) if unit.get("removal") != "done"]
         latest = self._devices(host)
         devices = latest.get("devices", {})
-        unlisted = set(self._unlisted.get(host, ())).difference(self._units.get(host, ()))  # by any task of the run
+        is_plan = bool(self._planned.get(host) or self._planned_units(host))
         return [
             *describe_removals([*removed, *left]),
-            *describe_unlisted(unlisted if self._planned.get(host) or self._planned_units(host) else ()),
+            *self._removed_settings.get(host, ()),
+            *self._others[host].describe(self._units.get(host, {}), is_plan),
             *describe_releases({"released": self._released.get(host)}, planned=False),
             *describe_releases(devices if latest.get("predicted") else {**devices, "released": []}, planned=True),
         ]

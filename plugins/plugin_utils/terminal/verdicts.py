@@ -9,9 +9,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...module_utils.converge.summary import FAIL_ON
+from ...module_utils.converge.writers import HOLDS, describe_dropped
+from ...module_utils.engine.unit_names import in_order
 from ...module_utils.units.normalize import normalize_unit_name
+from ..node_spec.source import read_node_spec
 from ..report.document import verdict
-from ..roles.units import named_units, read_section
+from ..roles.section_writer import has_fleet_units
+from ..roles.units import UNITS, WIRE_UNITS, named_units, read_section
+from ..roles.writers import Origins, Writer
 from ..variables import UNSET, InvalidVariable, Variables
 from .changes import describe_unlisted
 from .plain_lines import show
@@ -24,19 +29,37 @@ def judge_status(task: Any, host: Variables) -> dict[str, Any]:
     status = host.values["bcd_status"]
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
-    lines = [*(status.get("report") or ()), *describe_unlisted(_unlisted_units(status, host))]
+    lines = [*(status.get("report") or ()), *_describe_lacking_units(status, host)]
     return show(task, lines, lines, host.values["inventory_hostname"])
 
 
-def _unlisted_units(status: Mapping[str, Any], host: Variables) -> set[str]:
-    """Return the host's units that its variables lack. A status needs no variables, so an error in them is no error."""
+def _describe_lacking_units(status: Mapping[str, Any], host: Variables) -> list[str]:
+    """Name the host's units that its variables lack. A status needs no variables, so an error in them is no error."""
     try:
         section = read_section(host)
         # Names are enough, and normalizing the settings would import every unit in each worker.
         listed = set(map(normalize_unit_name, section.get("units") or named_units(section)))
+        is_spec = "signed_spec" in section or read_node_spec(host) is not None
+        writer = Origins(host, is_shipped=True).writer_of(UNITS, WIRE_UNITS)
     except InvalidVariable:
-        return set()
-    return {unit["unit"] for unit in status.get("units") or () if section and unit["unit"] not in listed}
+        return []
+    if not section:
+        return []
+    own_labels = () if is_spec else _labels_of(writer)
+    entries = [entry for entry in status.get("writers") or () if entry["unit"] not in (*listed, HOLDS)]
+    dropped = {entry["unit"] for entry in entries if entry["writer"] in own_labels}
+    if has_fleet_units(host):  # its next run removes the units that are still enforced
+        dropped.intersection_update(status.get("unenforced") or ())
+    of_others = {entry["unit"] for entry in entries if entry["writer"] not in own_labels}  # the report names them
+    unlisted = {unit["unit"] for unit in status.get("units") or ()} - listed - dropped - of_others
+    return [*describe_dropped(in_order(dropped)), *describe_unlisted(unlisted)]
+
+
+def _labels_of(writer: Writer) -> tuple[str, ...]:
+    """Return how a status names this writer."""
+    if writer.name:
+        return (f"named {writer.name}",)
+    return ("inventory", "fleet") if writer.is_inventory else ()
 
 
 def judge_plan(host: Variables) -> dict[str, Any]:

@@ -17,7 +17,7 @@ from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
 from ..roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
 from ..templates import HAS_TRUST_TAGS, as_data
-from ..terminal.changes import describe_changes
+from ..terminal.changes import describe_changes, describe_dropped_units
 from ..terminal.layout import find_playbook_commands
 from ..terminal.plain_lines import format_lines, is_for_people
 from ..terminal.waits import IS_LOCAL, Caller, describe_for_task, has_callback
@@ -136,8 +136,11 @@ class ModuleAction(ActionBase):
             return result
         caller = Caller(self.IS_ROLE, is_local, bool(self._task.become))
         planned = bool(self._task.check_mode) or self.MODULE == "host_plan"
-        if self.IS_ROLE and not self._task.no_log and (changes := describe_changes(result, host, planned)):
-            Display().display(format_lines(changes), stderr=not is_for_people())
+        lines = (
+            [*describe_changes(result, host, planned), *describe_dropped_units(result, host)] if self.IS_ROLE else []
+        )
+        if lines and not self._task.no_log:
+            Display().display(format_lines(lines), stderr=not is_for_people())
         notices = describe_for_task(result, host, caller, planned, self._only)
         if notices and self._task.no_log:  # ansible-core 2.16 then drops a result's warnings, and newer ones print them
             Display().warning(f"{host}: A task waits or needs attention, and no_log hides the reason.")

@@ -12,6 +12,7 @@ from ...module_utils.formats.option_names import rename_options
 from ...modules import host_section
 from ..node_spec.source import option_names
 from ..roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target, refuse_mode
+from ..roles.section_writer import section_writer
 from ..roles.tags import Selection, describe_skipped, selection
 from ..roles.units import (
     lacks_pool_config,
@@ -20,7 +21,6 @@ from ..roles.units import (
     missing_section_error,
     named_units,
     section_source,
-    section_writer,
 )
 from ..terminal.plans import without_state_files
 from ..variables import UNSET, Variables
@@ -49,7 +49,7 @@ class RoleSectionAction(SectionAction):
         given = dict(arguments)
         module = "host_plan" if given.pop("plan", False) else "host_section"
         without = given.pop("without", ())
-        host = Variables(task_vars, self._templar)
+        host = Variables(task_vars, self._templar, self._task)
         tags = selection({} if "only" in without else task_vars, self._task.tags)
         if tags.skip_reason:
             return skipped(tags.skip_reason)
@@ -72,7 +72,7 @@ class RoleSectionAction(SectionAction):
         if needs_section and options.get("units", UNSET) is None:
             raise missing_section_error(host)
         options.update({name: value for name, value in source.items() if name in names})
-        options.update(section_writer(host, is_shipped=not self.IS_ROLE))
+        options.update(section_writer(host, is_shipped=not self.IS_ROLE, with_removals="units" in names))
         only_verifies = "units" not in names or "generation" not in names  # as the plan after a reboot does
         if only_verifies and (options.pop("complete", None) or "units" not in names):
             options["node_spec"] = "given"

@@ -20,7 +20,7 @@ from ...module_utils.units.normalize import normalize_unit_name
 from ...modules import host_info, host_section
 from ..fleet.gate_names import GROUP, WAITS
 from ..fleet.sources import missed_fleet
-from ..roles.units import read_overrides
+from ..roles.units import read_layers
 from ..templates import as_template
 from ..variables import Variables
 from .action import ProgramAction, target_variables
@@ -91,7 +91,7 @@ class SectionAction(ProgramAction):
         return gate_of(
             params,
             lambda: sources_of(host) or host.templar.template(as_template(SOURCES)),
-            lambda: read_overrides(host),
+            lambda: read_layers(host).values(),
         )
 
     def _host_info(self, values: dict[str, Any], **options: Any) -> Any:

@@ -18,6 +18,9 @@ argument_specs:
         evaluated once, only when the host is ready to join, and never in check mode. The lookup can use
         C(bcd_converge_join_token_ref), which is the C(joinTokenRef) of the host's V(k8s-join) unit, or V(token) if that
         is not set. The variable is not listed as an option, because Ansible would then evaluate it on every host.
+      - Set C(bcd_writer) to give the input a name of up to 64 letters, digits, C(_), C(.) or C(-). A named writer
+        removes its own settings that a listed unit lacks, and no others. Set it in the inventory to name that
+        inventory. In a play, it counts only in the C(vars) of the call that also passes O(bcd_converge_units).
       - Import the role with C(rolespec_validate=false). The modules validate the same values, so Ansible's extra
         validation only costs time.
       - A variable that is set but cannot be templated fails the host. Use C(omit) to leave a variable unset.
@@ -29,8 +32,10 @@ argument_specs:
             O(bettercompute.bcd.host_section#module:units) for the units and the accepted spellings.
           - The host's other units are left alone. To remove one, write V(absent) in place of its settings, or
             V(unmanaged) for a unit that leaves its work on the host.
-          - As the host's variable, it also removes the settings that it has set earlier, and that a listed unit now
-            lacks. As a variable of a play or a role, it only adds.
+          - From the inventory or C(-e), or with C(bcd_writer), it also removes the settings that it has set earlier,
+            and that a listed unit now lacks. From a play, a role, C(set_fact) or C(include_vars), it only adds.
+          - A literal null as the value of a setting removes that setting, whichever writer set it. A template that
+            evaluates to null only omits it.
           - Null and an empty string are refused.
           - Required unless O(bcd_converge_wire_units) or O(bcd_converge_signed_spec) is given.
           - A NodeSpec from C(bcd_node_spec_dir) or C(bcd_node_spec_file) replaces all three. Its status is written to
@@ -42,8 +47,12 @@ argument_specs:
             FleetConfig. Use this to change one setting for a host without repeating its group's section.
           - A list replaces the original list. A literal null removes a key or a unit, but a template that evaluates to
             null is an error. Use V({}) to add a unit without settings.
-          - Normal variable precedence applies, so a host's overrides replace its group's.
-          - Refused if there are no units, or together with O(bcd_converge_signed_spec).
+          - Null removes a key whichever writer set it, and so does a list for the items that it leaves out of the
+            units. Only the settings of a NodeSpec stay.
+          - Each variable C(bcd_converge_overrides_*) is a further layer. The layers merge in the order of their names,
+            and this variable last. Give a group's overrides such a name, or a host's overrides replace them.
+          - Refused if there are no units, or together with O(bcd_converge_signed_spec). Beside a signed spec, V({})
+            excludes all layers.
         type: dict
       bcd_converge_wire_units:
         description:

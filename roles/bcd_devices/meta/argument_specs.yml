@@ -12,6 +12,9 @@ argument_specs:
       - Creates a hold for each assignment. Optionally posts the resulting events to an HTTPS endpoint from the
         controller.
       - Sets C(bcd_devices_status) to the result of M(bettercompute.bcd.cdi_holds), even if the role fails.
+      - Set C(bcd_writer) to give the input a name. A named writer releases its own holds that the list lacks, and no
+        others. Set it in the inventory to name that inventory. In a play, it counts only in the C(vars) of the call
+        that also passes O(bcd_devices_assignments).
       - Import the role with C(rolespec_validate=false). The module validates the same values, and accepts spellings
         that Ansible's role validation rejects, such as camelCase keys and sizes with a suffix.
       - A variable that is set but cannot be templated fails the host, and no hold changes.
@@ -20,8 +23,9 @@ argument_specs:
       bcd_devices_assignments:
         description:
           - The allocations to hold on the host.
-          - As the host's variable, it releases the holds that it has listed before and now lacks. What a play or a role
-            passes only adds holds, and V([]) is then refused without O(bcd_devices_exclusive).
+          - From the inventory or C(-e), or with C(bcd_writer), it releases the holds that it has listed before and now
+            lacks. From a play, a role, C(set_fact) or C(include_vars), it only adds holds, and V([]) is then refused
+            without O(bcd_devices_exclusive).
           - A plain hold is neither released nor edited while its container runs.
           - If the variable is unset or C(omit), and no signed spec manages holds, the role changes no hold.
           - An empty string is refused. So is null, unless a signed spec is given.

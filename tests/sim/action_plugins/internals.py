@@ -11,6 +11,8 @@ import os
 from ansible.plugins.action import ActionBase
 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.ansible_internals import actions, delegation, values
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.writers import Origins
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import Variables
 
 
 class ActionModule(ActionBase):
@@ -64,6 +66,12 @@ class ActionModule(ActionBase):
             "is_plaintext": is_plaintext,
             "value": json.dumps(arguments) == json.dumps({"token": expected}),
         }
+
+    def writer(self, task_vars):
+        origins = Origins(Variables(task_vars, self._templar, self._task), self._task.args.get("is_shipped", False))
+        writer = origins.writer_of(self._task.args.get("input", "units"))
+        origins.warn_of_ignored_name([writer], self._task.name)
+        return f"{'inventory' if writer.is_inventory else 'play'} {writer.name}".strip()
 
     def warning(self, task_vars):
         result = self._execute_module("ansible.legacy.stat", {"path": "/", "name": "/"}, task_vars=task_vars)

@@ -358,6 +358,12 @@ BAD: dict[str, Bad] = {
         "$.pools[0].hosts['node-1'].bcd_converge_overrides.sysctl.swappiness",
         seen=False,
     ),
+    "an invalid kernel parameter in a layer of a host": at(
+        "pools.0.hosts.node-1.bcd_converge_overrides_rack",
+        {"sysctl": {"swappiness": 1}},
+        "$.pools[0].hosts['node-1'].bcd_converge_overrides_rack.sysctl.swappiness",
+        seen=False,
+    ),
     "a reserve that is a number": at("pools.0.policy.hostReserve", 4),
     "labels and a policy that are none": Bad(
         {"version": 1, "pools": [{**POOL, "labels": [], "policy": None}]}, ["$.pools[0].labels", "$.pools[0].policy"]

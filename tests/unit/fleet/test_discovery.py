@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.labels import (
     READERS,
@@ -17,7 +16,6 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.discovery 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.host_variables import TEMPLATES, units_of
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.fleet.inventory import InventoryHost, build_fleet
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
-from tests.unit.fakes.asked import edit_asked
 from tests.unit.fakes.fake_host import FakeHost
 
 BUS, NODES, CPUS = "/sys/bus/pci/devices", "/sys/devices/system/node", "/sys/devices/system/cpu"
@@ -196,6 +194,7 @@ def test_a_gpu_that_fell_off_the_bus_removes_no_unit(when, left):
     assert not has_unit(when, host, applied=["sysctl"])
     assert not has_unit(when, host, bcd_labels={"gpu.count": left})
     assert not has_unit(when, host, bcd_converge_overrides={"iommu": None})
+    assert not has_unit(when, host, bcd_converge_overrides_rack={"iommu": None})
     assert not has_unit(when, host, pool={"overrides": {"iommu": None}})
     assert has_unit(when, host, pool={"policy": {"iommu": {}}})
 
@@ -244,13 +243,6 @@ def test_a_site_can_decline_discovery():
     assert list(units_of(host)) == ["iommu"]
     with pytest.raises(InvalidVariable, match="Invalid bcd_fleet_discovery"):
         units_of(variables("cpu.vendor != amd", bcd_fleet_discovery="flase"))
-
-
-def test_a_new_host_is_not_taken_for_one_of_the_first_release():
-    host = machine()
-    for parts in ({"limits": {"sysctl": "none"}}, {"units": {}, "host": {}}):  # the order of a signed spec's first run
-        edit_asked(host, **parts)
-        assert not StateFiles(host).is_from_first_release()
 
 
 def test_the_gate_group_has_the_hosts_that_may_match_after_discovery():

@@ -50,6 +50,7 @@ class Section(NamedTuple):
     rollback_spec: dict[str, Any] | None = None
     rollback_envelope: Any = None
     declared_driver: Mapping[str, Any] = {}  # for a patch, which applies no unit
+    source: Mapping[str, Any] = {}  # the options that name its writer, with which a host predicts merged settings
 
     @property
     def units(self) -> tuple[str, ...]:

@@ -112,12 +112,14 @@ class RemoteHost(Journal):
         """Return the `losses`: the workloads of the baseline that have not come back, and the errors of `servers`."""
         return self._send("find_losses", timeouts=timeouts)
 
-    def check_driver(self, settings: Result, *, downloads: bool) -> Packages:
+    def check_driver(self, settings: Result, source: Result, *, downloads: bool) -> Packages:
         """Return whether a source offers the driver. Only with `downloads` is the index refreshed first.
+
+        `source` has the options that name the section's writer.
 
         Raises Stop if the download shows that the driver does not fit.
         """
-        result = self._send("check_driver", settings=settings, downloads=downloads)
+        result = self._send("check_driver", settings=settings, source=source, downloads=downloads)
         if result.get("is_disk_full"):
             stop_if(reason_of(result), "UpdateFailed")
         if problem := problem_of(result):

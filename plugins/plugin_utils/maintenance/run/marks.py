@@ -122,12 +122,13 @@ def mark_host(ledger: Ledger, host: RemoteHost, entry: Entry) -> None:
 
 def write_mark(ledger: Ledger, host: RemoteHost, entry: Entry) -> Result:
     """Write a host's mark. One without a change in this run takes that of its pool."""
-    mark = entry.mark
     inside = ledger.marks(entry.member.pool).inside
-    if inside and not mark.units:
-        mark = ledger.entry(inside[0]).mark
+    if inside and not entry.mark.units:
+        entry = ledger.entry(inside[0])
+    mark = entry.mark
+    source = ledger.read("source", entry.member.host) or {}
     given = {"units": mark.units, "reason": mark.description, "variables": list(mark.variables)}
-    return host.record_rollout("planned", run=ledger.plan().lease["run"], **given)
+    return host.record_rollout("planned", run=ledger.plan().lease["run"], source=source, **given)
 
 
 def hosts_to_unmark(ledger: Ledger, summary: RunSummary) -> list[str]:

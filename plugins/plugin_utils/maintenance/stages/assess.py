@@ -64,7 +64,7 @@ def check_packages(host: RemoteHost, change: Change, section: Section, *, downlo
     driver = section.settings.get(NVIDIA_DRIVER)
     if not change.changes_driver or driver is None:
         return Packages()
-    return host.check_driver(driver, downloads=downloads)
+    return host.check_driver(driver, section.source, downloads=downloads)
 
 
 def rollback_check(facts: Facts, change: Change, options: Options) -> dict[str, Any]:

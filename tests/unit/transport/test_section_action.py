@@ -112,6 +112,17 @@ def test_a_kubernetes_release_in_progress_fails_no_task(other, fails):
     assert result["state"] == "progressing"
 
 
+def test_the_layout_of_the_last_layer_waits_at_the_gate():
+    whole = {"mig-layout": {"layout": "off"}}
+    layers = {"bcd_converge_overrides_a": {"mig-layout": {"layout": "1g.10gb:7"}}, "bcd_converge_overrides_b": whole}
+    task = Section(DECLINED, probed([BUSY, IDLE]), CONVERGED, units=whole)
+
+    result = task.run(None, {**VARIABLES, **layers})
+
+    assert task.calls[-1] == ("host_section", {"units": {"mig-layout": {"layout": "3g.40gb:2"}}})
+    assert "The layout in bcd_converge_overrides is waiting for GPU 0" in result["msg"]
+
+
 def test_a_rollout_is_the_remedy_for_a_pod():
     pod = Tenant(Kind.POD, "default/train", ("GPU-0",), "")
     result = Section(DECLINED, probed([BUSY, IDLE], pod), CONVERGED).run(None, VARIABLES)

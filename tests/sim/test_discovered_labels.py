@@ -76,6 +76,7 @@ def test_converge_discovers_only_where_needed_and_a_failed_discovery_removes_not
     assert site.host("amd").read(SYSCTL_FILE)
 
 
+@pytest.mark.matrix
 @with_accounts
 def test_the_role_discovers_without_sudo_and_after_ansible_has_validated_its_arguments(tmp_path):
     site = Site(tmp_path, ON_AMD, {"amd": "amd"}, {"amd": {"sim_account": helper_socket.MEMBER}})

@@ -48,6 +48,7 @@ def moves(played):
     return [{key: result[key] for key in ("bound", "released") if result.get(key)} for result in results]
 
 
+@pytest.mark.matrix
 def test_a_plays_variable_only_adds_and_the_hosts_releases_only_its_own(tmp_path):
     server, job = hold("server", "1", env=["TOKEN=dummy-old"]), hold("job", "0")
     hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]}, {"gpu": {"bcd_devices_assignments": [server]}})

@@ -111,6 +111,7 @@ def test_the_log_of_ansible_runner_has_plain_lines_and_its_events_have_the_messa
 
 
 @pytest.mark.newest_core
+@pytest.mark.matrix
 def test_under_ansible_runner_the_failed_hosts_event_has_the_cause_and_no_advice_has_a_flag(hosts):
     (hosts.scratch / "project").mkdir()
     (hosts.scratch / "project/reboot.yml").write_text("- import_playbook: bettercompute.bcd.reboot", encoding="utf-8")

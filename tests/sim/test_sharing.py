@@ -5,10 +5,12 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.sim import controller, few_hosts
 from tests.sim.marks import in_namespace
 
-pytestmark = in_namespace
+pytestmark = [in_namespace, pytest.mark.matrix]  # test_writers.py has the main cases
 
 PLAYBOOK = """
 - hosts: all

@@ -82,6 +82,7 @@ def test_the_schedule_patches_once_in_the_window(tmp_path):
     assert reboots(host) == 1
 
 
+@pytest.mark.matrix
 def test_a_failed_reset_gets_one_reboot_outside_patch_days_window(tmp_path):
     """No GPU can be reset. The boot cures one, and CUDA keeps failing on the other until it is repaired."""
     names = ("cured", "broken")

@@ -105,7 +105,7 @@ def test_the_module_spares_the_driver_unless_told_otherwise(host, site):
 @pytest.mark.usefixtures("serving")
 def test_the_agent_does_not_make_the_spared_change(host, admin):
     admin.converge(NEW)
-    converge_section(accepted_config(host).host, host, StateFiles(host), limited_units(host, ""))
+    converge_section(accepted_config(host).host, host, StateFiles(host), limited_units(""))
     assert host.machine.library.startswith("570.")
     assert host.faults() == []
 

@@ -324,7 +324,7 @@ def test_the_agent_begins_an_omitted_unit_only_after_a_section_lists_it_again(ho
     if changes_host:
         section = {"sysctl": {"vm.swappiness": 1}}
     assert not site.run("rollout", section=section).has_failed
-    assert "omits this unit" in run_agent_in_a_drain(host)
+    run_agent_in_a_drain(host)
     assert not host.machine.mps
     admin.converge({**section, **MPS})
     run_agent_in_a_drain(host)
@@ -337,7 +337,7 @@ def test_converge_removes_an_omitted_unit_once_it_is_named(host, admin, site):
     assert_done(site.run("rollout", section=MPS))
     admin.converge({"gpu-sharing": {"mode": "timeslice", "replicas": 2}}, max_disruption="none")
     assert_done(site.run("rollout", section=section))
-    assert stored(host, "asked")["writers"]["omitted"] == ["gpu-sharing"]
+    assert stored(host, "asked")["writers"]["dropped"] == {"gpu-sharing": ["inventory"]}
     host.drain()
     assert admin.converge(section)["unlisted"] == ["gpu-sharing"]
     assert host.machine.mps

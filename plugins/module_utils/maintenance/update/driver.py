@@ -17,7 +17,7 @@ from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder
 from ...engine.reconcile import Goal, converge
 from ...engine.state_files import StateFiles
-from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
 from ...errors import StepFailed, join_texts
 from ...formats.command_output import on_one_line
 from ...nvidia.driver import library_version
@@ -29,7 +29,7 @@ from ...nvidia.packages.repositories import DRIVER_SOURCE, find_driver_source_of
 from ...nvidia.packages.waiting_kernel import UPDATE_PRECOMPILED, describe_adding_driver, describe_lagging_kmod
 from ...system.maintenance.updates import CONFLICT, NO_MODULE_YET, SITE, UNIT_LOCK, LeftOut, Scope, is_kernel_excluded
 from ...system.packages.index import refresh
-from ...system.packages.locks import foreign_locks
+from ...system.packages.locks import foreign_locks, managed_locks, unlock_command
 from ...system.packages.mirror import download_packages, fetch_error
 from ...system.packages.model import Packages, Transaction, combined, is_driver_version, version_key
 from ...system.packages.overrides import RefreshedHost
@@ -118,11 +118,9 @@ def _omitted(omission: str, obstacle: StepFailed) -> DriverUpdate:
 def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes: bool = False) -> DriverUpdate:
     """Return what `follow_branch` would do. Raises StepFailed if the scope requires a driver that cannot follow."""
     if NVIDIA_DRIVER not in records.applied():
-        version = library_version(host) or ""
-        adding = describe_adding_driver(version)
-        if scope.requires_driver and version:
-            raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {adding}.")
-        return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {adding}.")
+        return _forecast_unmanaged(host, scope)
+    if not records.asked().is_enforced(NVIDIA_DRIVER):
+        return _forecast_unmanaged(host, scope)._replace(left_out=_kept_by_dropped_unit(host, records))
     if not scope.follows_driver:
         return DriverUpdate(kernel_advice=f"{KERNEL_IS_LOCKED} Set bcd_patch_update_driver: true.")
     try:
@@ -135,6 +133,32 @@ def forecast_driver(host: Host, records: StateFiles, scope: Scope, *, refreshes:
     if scope.requires_driver:
         _require_driver(host, update, is_pinned=bool(records.applied()[NVIDIA_DRIVER].get("version")))
     return update
+
+
+def _forecast_unmanaged(host: Host, scope: Scope) -> DriverUpdate:
+    """Only the system's update moves a driver whose unit no input lists."""
+    version = library_version(host) or ""
+    adding = describe_adding_driver(version)
+    if scope.requires_driver and version:
+        raise StepFailed(f"bcd does not manage driver {version}.", fix=f"To update it, first {adding}.")
+    return DriverUpdate(kernel_advice=f"The kernel is locked with the driver. To update both, {adding}.")
+
+
+def _kept_by_dropped_unit(host: Host, records: StateFiles) -> list[LeftOut]:
+    """Return the package locks that outlast the driver's unit, with the ways to get updates again."""
+    packages = probe_all(host)
+    locks = managed_locks(packages, History(applied=records.applied()))
+    names = tuple(sorted({lock.name for lock in locks}))
+    if not any(is_driver_version(packages.version(name)) for name in names):
+        return []
+    message = (
+        f"No input lists {NVIDIA_DRIVER} any more, but bcd's locks on the driver's packages remain. To update the "
+        f"driver with patch, {describe_adding_driver(library_version(host) or '')}."
+    )
+    would_lock_again = FABRIC_MANAGER in records.applied() and records.asked().is_enforced(FABRIC_MANAGER)
+    if not would_lock_again:
+        message += f" To let system updates move it, run `{unlock_command(packages, names)}`."
+    return [LeftOut(cause=UNIT_LOCK, packages=[], message=message)]
 
 
 def _require_driver(host: Host, update: DriverUpdate, *, is_pinned: bool) -> None:

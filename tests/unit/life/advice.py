@@ -92,7 +92,7 @@ def alternatives(output):
 def do_chores(life, output):
     """Do what the output asks for besides its commands."""
     if "release these holds" in output.summary:
-        life.writers.end_job()
+        life.writers.end_jobs()
         life.inventory.holds = []
         life.run(f"{PREFIX}converge")
     for variable in CONSENT.findall(output.summary):

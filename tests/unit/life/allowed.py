@@ -55,7 +55,7 @@ def keeps(change, unit):
 def stays(change, finding):
     unit = finding.removesuffix(" is gone")
     is_rollback = f"{change.name}: Rolling back after" in change.output.text
-    if is_rollback and unit in change.wanted and _came_later(change, unit):
+    if is_rollback and unit in {*change.wanted, *change.omitted} and _came_later(change, unit):
         return "A rollback returns to the inventory's section from before the rollout, which lacks the unit."
     return ""
 

@@ -52,6 +52,7 @@ class Inventory:
     """`holds` is None until the site manages any. `earlier` has the units that each host would roll back to.
 
     Of the units that the site has dropped, it names the `removed` ones as absent or unmanaged, but not the `omitted`.
+    `nulls` are other writers' sysctl keys, which an override removes while the inventory has that unit.
     """
 
     def __init__(self, kind, traits, branch):
@@ -62,7 +63,7 @@ class Inventory:
         if kind != "operator":
             self.units["container-toolkit"] = {"cdiOnly": False}
         self.holds, self.earlier = None, {}
-        self.removed, self.omitted = set(), set()
+        self.removed, self.omitted, self.nulls = set(), set(), set()
         self.settings = {name: value for trait in traits for name, value in VARIABLES.get(trait, {}).items()}
         self.signer = ControlPlane() if "signed" in traits else None
         self.generation = 0
@@ -89,12 +90,26 @@ class Inventory:
         for unit in sorted(self.omitted):
             self.remove(unit)
 
+    def nulled_keys(self):
+        return sorted(self.nulls) if "sysctl" in self.units and not self.signer else []
+
+    def claims(self, has_holds=True):
+        """Return what the inventory says, in the terms of writers.py. `Snapshot.meets` judges the GPUs' units."""
+        claims = {**dict.fromkeys(self.units, True), **dict.fromkeys(self.removed)}
+        claims.update((f"sysctl {key}", value) for key, value in self.units.get("sysctl", {}).items())
+        claims.update((f"sysctl {key}", None) for key in self.nulled_keys())
+        if has_holds and self.holds is not None:
+            claims["hold job_1"] = True if self.holds else None
+        return claims
+
     def variables(self, name):
         """Return a host's variables. Specs are signed anew for each run, with a generation between for a rollback."""
         if not self.signer:
             holds = {} if self.holds is None else {"bcd_devices_assignments": self.holds}
             removals = {unit: REMOVAL_WORDS[unit] for unit in sorted(self.removed)}
-            return {**self.settings, "bcd_converge_units": {**self.units, **removals}, **holds}
+            nulls = dict.fromkeys(self.nulled_keys())
+            overrides = {"bcd_converge_overrides": {"sysctl": nulls}} if nulls else {}
+            return {**self.settings, "bcd_converge_units": {**self.units, **removals}, **overrides, **holds}
         self.generation += 2
         spec = self.signer.desired_state(name, self.generation, self.units, self.holds)
         earlier = self.signer.desired_state(

@@ -106,10 +106,12 @@ class Life:
             self.act(name, lambda name=name: Output("agent", [name], summary=self.terminal.tick()))
 
     def act(self, name, action):
-        """Run something on one host that has no preview. It returns its output."""
+        """Run something on one host that has no preview. It returns its output, and so does this."""
         before = self._begin()
         self.terminal.select(name)
-        self._judge(before, action())
+        output = action()
+        self._judge(before, output)
+        return output
 
     def boot(self, name):
         """Cut a host's power. Its output is what `status` said before."""
@@ -159,11 +161,13 @@ class Life:
         if output.playbook != "boot":
             self.log(output.text.strip())
         self.drains.check(output)
+        if output.has_whole_section:
+            output.claims = dict.fromkeys(output.passed, self.inventory.claims(has_holds=output.playbook == "converge"))
         for name, host in self.hosts.items():
             has_section = name in output.hosts and output.playbook in ("converge", "rollout")
             wanted = self.inventory.units if has_section else self.settled[name]
             if name in output.hosts:
-                self.removable[name] |= self._named_for_removal(before[name].managed, output)
+                self.removable[name] |= self._named_for_removal(name, before[name].managed, output)
             change = Change(
                 name,
                 host,
@@ -175,6 +179,7 @@ class Life:
                 self.intact[name],
                 "signed" in self.traits,
                 self.removable[name],
+                self.inventory.omitted,
             )
             for check in properties.OF_EACH_CHANGE:
                 for finding in check(change):
@@ -186,17 +191,17 @@ class Life:
             if has_section:
                 self._settle(change)
 
-    def _named_for_removal(self, managed, output):
+    def _named_for_removal(self, name, managed, output):
         """Return the things that a run's input removes. A later run or the agent may finish that."""
         inventory = self.inventory
         own = {*inventory.units, *(f"sysctl {key}" for key in inventory.units.get("sysctl", ()))}
         if output.playbook in BRINGS:
-            others = {*own, *inventory.omitted, *self.writers.wanted()}
-            return BRINGS[output.playbook] - others
+            return self.writers.may_remove(output.playbook, name)
         if output.playbook not in ("converge", "rollout"):
             return set()
         units = {thing for thing in managed if not thing.startswith("hold ")}
         named = {thing for thing in units if thing.split()[0] in inventory.removed}
+        named.update(f"sysctl {key}" for key in inventory.nulled_keys())
         if inventory.signer or (output.playbook == "rollout" and output.variables.get(REMOVE_UNITS)):
             named |= units - own
         if inventory.holds == []:

@@ -16,6 +16,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition,
 from .hosts import CLUSTERS, KINDS
 from .inventory import CHOICES, DRIVER, REMOVAL_WORDS, VARIABLES
 from .walk import Walk
+from .writers import HOLDS, KEYS
 
 OPERATIONS = 20  # at least
 VERBS = 7  # different ones, at least. Hypothesis turns some rules off for each example.
@@ -25,6 +26,7 @@ WITH_MIG = ("kubernetes", "operator", "gres")
 WITH_HOLDS = ("docker",)
 SITES = (*KINDS, *CLUSTERS)
 WITH_PREBUILT = ("docker", "operator")
+NAMED_STATES = ("shorter", "dropped", "absent")  # that follow "present"
 
 
 def one_of(*words):
@@ -53,6 +55,7 @@ CONVERGES = st.one_of(
     at(one_of("crash", "cut"), range(1, 16)),
 ).map("converge {}".format)
 DELIVERIES = ROLLOUTS | CONVERGES
+AFTER_WRITERS = st.one_of(ROLLOUTS, CONVERGES, one_of("agent", "alternate", "alternate 2"))
 
 
 class HostLife(RuleBasedStateMachine):
@@ -60,7 +63,7 @@ class HostLife(RuleBasedStateMachine):
         super().__init__()
         self.kind, self.walks = kind, walks
         self.traits, self.operations = (), []
-        self.has_bad_driver = self.is_drained = self.has_hold = False
+        self.has_bad_driver = self.is_drained = self.has_hold = self.has_null = False
         self.writers = set()  # those whose settings are present
 
     def add(self, *operations):
@@ -76,15 +79,18 @@ class HostLife(RuleBasedStateMachine):
         """The archive has prebuilt modules only for the host's own branch."""
         return "prebuilt" not in self.traits
 
+    def takes_unsigned_input(self):
+        return "signed" not in self.traits
+
     @initialize(data=st.data())
     def choose_site(self, data):
         traits = (*TRAITS, "prebuilt") if self.kind in WITH_PREBUILT else TRAITS
         if self.kind in CLUSTERS:
             traits = [trait for trait in traits if trait != "pair"]
         self.traits = tuple(trait for trait in traits if data.draw(one_of(False, False, True)))
-        for writer in ("task", "play"):  # most losses show only if something is there from the start
-            if data.draw(st.booleans()):
-                self._write(writer, "agent")
+        for writer in ("task", "play", "role", "team"):  # most losses show only if something is there from the start
+            if self.takes_unsigned_input() and data.draw(st.booleans()):
+                self._write(writer)
 
     @precondition(has_other_drivers)
     @rule(choice=choices_of(DRIVER), delivery=DELIVERIES)
@@ -104,17 +110,34 @@ class HostLife(RuleBasedStateMachine):
     def drop_unit(self, verb, unit, delivery):
         self.add(f"{verb} {unit}", delivery)
 
-    @rule(writer=one_of("task", "play"), then=DELIVERIES | st.just("agent"))
+    @rule()
+    def take_over_power_limits(self):
+        self.add("take-over")
+
+    @precondition(takes_unsigned_input)
+    @rule(writer=one_of("task", "play", "entry", "entry"), then=AFTER_WRITERS)
     def write_beside_inventory(self, writer, then):
         self._write(writer, then)
 
-    @precondition(lambda self: self.kind in WITH_HOLDS)
-    @rule(then=DELIVERIES | st.just("agent"))
-    def begin_or_end_job(self, then):
-        self._write("job", then)
+    @precondition(takes_unsigned_input)
+    @rule(writer=one_of("role", "team"), state=one_of(*NAMED_STATES), then=AFTER_WRITERS)
+    def write_with_name(self, writer, state, then):
+        self._write(writer, then, leaving=state)
 
-    def _write(self, writer, then):
-        self.add(f"{writer} {'absent' if writer in self.writers else 'present'}", then)
+    @precondition(lambda self: self.has_null or self.writers & KEYS.keys())
+    @rule(data=st.data(), delivery=DELIVERIES)
+    def add_or_delete_null(self, data, delivery):
+        writer = "" if self.has_null else data.draw(one_of(*sorted(self.writers & KEYS.keys())))
+        self.add(f"null {writer}", delivery)
+        self.has_null = not self.has_null
+
+    @precondition(lambda self: self.kind in WITH_HOLDS and self.takes_unsigned_input())
+    @rule(writer=one_of(*HOLDS), then=AFTER_WRITERS)
+    def begin_or_end_job(self, writer, then):
+        self._write(writer, then)
+
+    def _write(self, writer, *then, leaving="absent"):
+        self.add(f"{writer} {leaving if writer in self.writers else 'present'}", *then)
         self.writers ^= {writer}
 
     @precondition(has_other_drivers)

@@ -13,12 +13,14 @@ from .inventory import DRIVER
 
 STATE = "/var/lib/bcd-hostconfig"
 BAD_DRIVER = "CUDA fails on this driver"
+ENTRY_LIMIT = 320  # watts, which only a task's entry for one GPU sets
 
 
 class Snapshot(NamedTuple):
     """`units` has what each unit controls. `applied` is the text of the file that lists the managed units.
 
-    `managed` has those units, and the sysctl keys and the holds that are in bcd's files.
+    `managed` has those units, and the sysctl keys and the holds that are in bcd's files. `values` has each of them
+    with its value or True, and also the modules that a boot loads, and "entry" while a GPU has ENTRY_LIMIT.
     """
 
     is_out: bool
@@ -26,6 +28,7 @@ class Snapshot(NamedTuple):
     units: dict
     applied: str
     managed: frozenset[str]
+    values: dict
     has_unrecorded_ecc: bool
     has_pending_mig_mode: bool
     boots: int
@@ -39,7 +42,7 @@ class Snapshot(NamedTuple):
             loaded, library = found
             return loaded == library and (loaded or "").startswith(settings.get("version") or settings["branch"])
         if unit == "gpu-settings":
-            return found == {(settings["powerLimitWatts"], settings["ecc"])}
+            return found - {(ENTRY_LIMIT, settings["ecc"])} == {(settings["powerLimitWatts"], settings["ecc"])}
         if unit == "mig-layout":
             return found == {settings["layout"].removeprefix("all-")}
         if unit == "sysctl":
@@ -70,12 +73,14 @@ def snapshot(host):
     }
     is_pending = any(card.ecc_pending != card.ecc for card in machine.cards)
     is_unrecorded = is_pending and not _awaits_reboot(host, "gpu-settings")
+    managed = _managed(host)
     return Snapshot(
         host.is_out,
         frozenset(faults),
         units,
         host.text(f"{STATE}/applied.json"),
-        _managed(host),
+        frozenset(managed),
+        {**managed, **_effects(host)},
         is_unrecorded,
         any(card.mig_pending != card.mig for card in machine.cards) and not _awaits_reboot(host, "mig-layout"),
         host.boots,
@@ -87,9 +92,26 @@ def snapshot(host):
 
 def _managed(host):
     units = json.loads(host.text(f"{STATE}/applied.json") or "{}").get("units", ())
-    keys = re.findall(r"(?m)^-?([\w.]+) *=", host.text("/etc/sysctl.d/90-bcd.conf") or "")
+    keys = re.findall(r"(?m)^-?([-\w.]+) *= *(\d+)", host.text("/etc/sysctl.d/90-bcd.conf") or "")
     holds = re.findall(r"bcd-(job_\d)\.json", " ".join(host.names("/etc/cdi")))
-    return frozenset((*units, *(f"sysctl {key}" for key in keys), *(f"hold {name}" for name in holds)))
+    return {
+        **dict.fromkeys(units, True),
+        **{f"sysctl {key}": _sysctl(host, key, int(saved)) for key, saved in keys},
+        **{f"hold {name}": True for name in holds},
+    }
+
+
+def _sysctl(host, key, saved):
+    live = int(host.text(f"/proc/sys/{key.replace('.', '/')}"))
+    return live if live == saved else f"{live}, and {saved} after a boot"
+
+
+def _effects(host):
+    files = [host.text(f"/etc/modules-load.d/{name}") for name in host.names("/etc/modules-load.d")]
+    effects = {f"module {module}": True for module in re.findall(r"(?m)^\w+$", "\n".join(files))}
+    if any(card.power == ENTRY_LIMIT for card in host.machine.cards):
+        effects["entry"] = True
+    return effects
 
 
 def _awaits_reboot(host, unit):
@@ -110,6 +132,13 @@ def remains(host):
         if path.startswith(("/etc/", STATE)):
             lines |= {f"{path} {line}" for line in _lines(path, file.text)}
     return {re.sub(r"(?<=MIG-)[-0-9a-f]{36}|(?<=\b5\d\d\.)\d+\.\d+", "x", line) for line in lines}
+
+
+def configuration(host):
+    """Return what inputs control. bcd's state is left out, because a setting's writer is whoever listed it last."""
+    found = snapshot(host)
+    files = {path: file.text for path, file in host.files.items() if path.startswith("/etc/")}
+    return {**files, **{f"the state of {unit}": state for unit, state in found.units.items()}, **found.values}
 
 
 def _lines(path, text):

@@ -8,12 +8,13 @@ from __future__ import annotations
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.driver_archives import R595
 
-from . import advice, uninstall
+from . import advice, sharing, uninstall
 from .clusters import DAY
 from .inventory import CHOICES, DRIVER, WINDOW, WINDOWS
 from .observe import snapshot
 from .properties import Violation
 from .terminal import PREFIX
+from .writers import KEYS
 
 ARGUMENTS = {
     "first": "--limit gpu-01",
@@ -53,6 +54,10 @@ class Operations:
     def omit(self, unit):
         self.inventory.omit(unit)
 
+    def null(self, writer=""):
+        """Remove a writer's sysctl key with an override, or end that."""
+        self.inventory.nulls = {KEYS[writer]} if writer else set()
+
     def hold(self):
         device = {"id": self.life.hosts["gpu-01"].machine.cards[1].uuid}
         self.inventory.holds = [{"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [device]}]
@@ -77,6 +82,24 @@ class Operations:
 
     def job(self, state):
         self.life.writers.write("job", state)
+
+    def entry(self, state):
+        self.life.writers.write("entry", state)
+
+    def role(self, state):
+        self.life.writers.write("role", state)
+
+    def team(self, state):
+        self.life.writers.write("team", state)
+
+    def booking(self, state):
+        self.life.writers.write("booking", state)
+
+    def alternate(self, number=1):
+        sharing.alternate(self.life, self._name(number))
+
+    def take_over(self):
+        sharing.take_over_power_limits(self.life)
 
     # bcd's jobs, with words of ARGUMENTS and an event
 
@@ -189,7 +212,7 @@ class Operations:
             life.follow(life.terminal.enter(f"{PREFIX}status"))
         life.follow(self.rollout())
         uninstall.finish_adoption(life)
-        life.writers.end_job()
+        life.writers.end_jobs()
         self.inventory.remove_omitted()
         if advice.commands(self.converge()):
             life.follow(life.last)

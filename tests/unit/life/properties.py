@@ -9,6 +9,9 @@ returns  A container that a reboot has ended runs again, or the preview and the 
 waits    Outside its window, no host begins a disruption.
 keeps    A unit that was converged before a run is converged after it, or the run names it.
 stays    Nothing goes that no input named: no unit, no key and no hold, whoever has set it.
+delivers After a run that passes, all that its input says is true, or the run names the entry that outranks it.
+agrees   Two inputs that agree never change a host in turn.
+leaves   The agent leaves a unit alone that its writer has dropped.
 preview  The preview changes nothing, and names every unit that the run changes.
 reboots  No reboot happens that the preview did not mention.
 way-out  Once outside causes are gone, the printed commands bring a host to service in at most three runs.
@@ -26,6 +29,8 @@ from .inventory import PLAYBOOKS, SWITCH, WINDOW, WINDOWS
 from .observe import Snapshot
 from .terminal import Output
 
+OUTRANKED = r"index 0.*a task.*gpus: \[\]"  # the entry, its writer and the way out
+
 
 class Violation(AssertionError):
     """Its arguments are the property, what is wrong, and details."""
@@ -38,7 +43,8 @@ class Change(NamedTuple):
     """What a run, the agent or a boot did to a host.
 
     `wanted` has the settings that the host must keep, and `intact` the state of each unit when it last met them.
-    `removable` has the things on the host whose removal an input has asked for.
+    `removable` has the things on the host whose removal an input has asked for, and `omitted` the units that the
+    inventory has dropped.
     """
 
     name: str
@@ -51,14 +57,14 @@ class Change(NamedTuple):
     intact: dict
     is_signed: bool
     removable: set
+    omitted: set
 
 
 def works(change):
     before, after, output = change.before, change.after, change.output
     if change.name in output.passed:
         yield from sorted(after.faults)
-        selects_units = "--tags" in output.command or "bcd_converge_only" in output.variables
-        if output.playbook in ("converge", "rollout") and not selects_units:
+        if output.has_whole_section:
             yield from (f"{unit} differs" for unit in change.wanted if unit not in after.met(change.wanted))
     elif not after.is_out:
         yield from sorted(after.faults if before.is_out else after.faults - before.faults)
@@ -113,6 +119,18 @@ def stays(change):
     return [f"{thing} is gone" for thing in sorted(gone - change.removable)]
 
 
+def delivers(change):
+    output, values = change.output, change.after.values
+    claims = output.claims.get(change.name, {})
+    for thing, value in sorted(claims.items()):
+        if values.get(thing) != value:
+            yield f"{thing} is {values.get(thing, 'missing')} instead of {value or 'gone'}"
+    is_outranked = output.has_whole_section and claims.get("gpu-settings") and "entry" in values
+    lines = [*output.text.splitlines(), *output.warnings]
+    if is_outranked and not any(re.search(OUTRANKED, line) for line in lines):
+        yield "the run does not name the entry that outranks it"
+
+
 def preview(change):
     if change.preview is None:
         return []
@@ -133,4 +151,4 @@ def reboots(change):
         yield "the preview omits a reboot"
 
 
-OF_EACH_CHANGE = (works, spares, returns, waits, keeps, stays, preview, reboots)
+OF_EACH_CHANGE = (works, spares, returns, waits, keeps, stays, delivers, preview, reboots)

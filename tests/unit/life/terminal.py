@@ -12,11 +12,13 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 
 import pytest
+from ansible.utils.display import Display
 
 from ansible_collections.bettercompute.bcd.plugins.action import _converge, _devices
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.agent import service as agent
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils import next_command
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles import writers
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.writers import PLAYBOOKS
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport.request import Call
 from tests.unit.lived_in.control_nodes import run_ansible_on
@@ -38,7 +40,10 @@ PARSER.add_argument("--check", action="store_true")
 
 @dataclass
 class Output:
-    """What a run tells its operator. `passed` are the hosts that it calls converged or verified."""
+    """What a run tells its operator. `passed` are the hosts that it calls converged or verified.
+
+    `claims` has what its input says about each host on which it has passed, as writers.py describes.
+    """
 
     playbook: str
     hosts: list[str]
@@ -46,15 +51,22 @@ class Output:
     variables: dict = field(default_factory=dict)
     progress: str = ""
     summary: str = ""
+    warnings: list[str] = field(default_factory=list)  # those that a maintenance run has Ansible print
     passed: list[str] = field(default_factory=list)
     failed: list[str] = field(default_factory=list)
     reasons: dict = field(default_factory=dict)
     boots: dict = field(default_factory=dict)
+    claims: dict = field(default_factory=dict)
     is_killed: bool = False
 
     @property
     def is_timer(self):
         return self.variables.get("bcd_patch_unattended") == "true"
+
+    @property
+    def has_whole_section(self):
+        selects_units = "--tags" in self.command or "bcd_converge_only" in self.variables
+        return self.playbook in ("converge", "rollout") and not selects_units
 
     @property
     def text(self):
@@ -90,6 +102,17 @@ class DevicesTask(RoleTask, _devices.ActionModule):
 
 def undisturbed(_operation, perform):
     return perform()
+
+
+def _record_warnings(warnings, monkeypatch):
+    """Ansible prints each warning only once in a process, which here outlasts the run."""
+    show = Display.warning
+
+    def record(display, message, *arguments, **options):
+        warnings.append(message)
+        show(display, message, *arguments, **options)
+
+    monkeypatch.setattr(Display, "warning", record)
 
 
 class Terminal(Pool):
@@ -137,12 +160,27 @@ class Terminal(Pool):
         agent.run(lines.append)
         return "\n".join(lines)
 
-    def apply_role(self, name, units):
-        """Run the role bcd_converge in a site's own play, which passes it these units."""
+    def apply_role(self, name, units, **passed):
+        """Run the role bcd_converge in a site's own play, which passes it these units and variables."""
         own = self.inventory.variables(name)
         hostvars = SimpleNamespace(raw_get={name: own}.get)
-        variables = {**own, "bcd_converge_units": units, "inventory_hostname": name, "hostvars": hostvars}
-        return ConvergeTask(lambda call: self.run_module(call.module, False, call.args), False).run_for(variables)
+        passed["bcd_converge_units"] = units
+        with pytest.MonkeyPatch.context() as monkeypatch:
+            monkeypatch.setattr(writers, "call_variables", lambda _task: [passed])
+            return self._run_role(ConvergeTask, name, {**own, **passed, "hostvars": hostvars})
+
+    def converge_units(self, name, units, **own):
+        """Run the playbook converge's task for units, with another inventory."""
+        return self._run_role(ConvergeTask, name, {**own, "bcd_converge_units": units, "playbook_dir": str(PLAYBOOKS)})
+
+    def converge_holds(self, name, holds, **own):
+        """Run the playbook converge's task for holds, with another inventory."""
+        variables = {**own, "bcd_devices_assignments": holds, "playbook_dir": str(PLAYBOOKS)}
+        return self._run_role(DevicesTask, name, variables)
+
+    def _run_role(self, task_class, name, variables):
+        task = task_class(lambda call: self.run_module(call.module, False, call.args), False)
+        return task.run_for({**variables, "inventory_hostname": name})
 
     def _status(self, output):
         for name in output.hosts:
@@ -180,6 +218,7 @@ class Terminal(Pool):
         for name, variables in run.variables["hostvars"].items():
             variables.update((key, it) for key, it in self.inventory.variables(name).items() if key not in run.given)
         with controller_side(self.clock), pytest.MonkeyPatch.context() as monkeypatch:
+            _record_warnings(output.warnings, monkeypatch)
             if self.controller:
                 run_ansible_on(self.controller, monkeypatch)
             run.play()

@@ -14,7 +14,7 @@ from tests.unit.life.walk import run
 
 @pytest.mark.sampled
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, 2, 3, 10, 5])
+@pytest.mark.parametrize("seed", [42, 1, 2, 21, 4, 35])
 def test_the_properties_hold(seed):
     walk = draw(seed, list(KINDS))
     print(f"make walks WALK='{walk}'")

@@ -33,6 +33,7 @@ def leave_and_return(life, name):
         return
     for command in re.findall(r"To get updates, run: (.*)", "\n".join(result["notes"])):
         assert host.play(tuple(command.split())).rc == 0
+    life.writers.sharers.pop(name, None)  # the host has forgotten its writers
     life.boot(name)
     life.terminal.select(name)
     if config:

@@ -65,6 +65,7 @@ def _direct_remains(life):
         direct = Life(life.kind, [*life.traits, "sample"], stack, life.log)
         direct.inventory.units, direct.inventory.holds = life.inventory.units, life.inventory.holds
         direct.inventory.removed, direct.writers.states = life.inventory.removed, life.writers.states
+        direct.inventory.nulls = life.inventory.nulls
         Operations(direct).recover()
         for name in direct.hosts:
             direct.boot(name)

@@ -125,8 +125,8 @@ options:
       - If V(false), the section replaces the host's units and settings, and removes those that it lacks. It spares
         those of a NodeSpec, and of tasks with C(exclusive=false). If a task applied the unit and its removal would
         disturb workloads, the removal waits with the reason V(HeldBack) until the section names the unit as V(absent).
-      - If V(true), a FleetConfig or a NodeSpec keeps the units that it lacks, as other input does by default. The agent
-        still carries out the removals of O(signed_spec).
+      - If V(true), a FleetConfig or a NodeSpec keeps the units that it lacks, and those that an inventory lacks stay
+        enforced. The agent still carries out the removals of O(signed_spec).
     type: bool
     version_added: 1.1.0
   spare_driver:
@@ -134,7 +134,7 @@ options:
       - Whether to leave a driver alone while a job, server, container or pod uses it. V(nvidia-driver) then waits with
         the reason V(Busy). A display or a monitor does not count.
       - If V(false), the unit installs the packages, and C(nvidia-smi) and new GPU programs fail until the reboot.
-      - The default is V(true), and V(false) for a NodeSpec. A rollout ignores this option.
+      - The default is V(true), and V(false) for a NodeSpec or a signed spec. A rollout ignores this option.
     type: bool
     version_added: 1.6.0
   target:

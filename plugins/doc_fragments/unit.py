@@ -14,7 +14,8 @@ options:
   state:
     description:
       - V(present) adds the settings to those that the host has from other tasks and from its inventory. If two differ
-        on a setting, the later one wins.
+        on a setting, the later one wins. An empty C(gpus) removes the entries of all writers.
+      - A task that fails keeps only the settings that are in effect, and one that is killed keeps none.
       - V(absent) removes the settings that the task names, whatever their values, or else the whole unit. It does not
         restore the host's earlier configuration. RV(ignore:notes) lists anything that is left in place.
       - V(unmanaged) takes the place of V(absent) in the modules that leave their work on the host. Those are

@@ -179,7 +179,7 @@ notes:
     device node that CUDA needs, has outdated device numbers, or is missing. A slot also waits for the MPS control pipe.
     Existing holds keep their specs meanwhile, and the state is V(progressing).
   - A NodeSpec's hold is bound without NVIDIA's CDI spec, unless the host accepts only CDI.
-  - The assignments that a failed task has not bound are forgotten, so nothing binds them later.
+  - The assignments that a failed or killed task has not bound are forgotten, so nothing binds them later.
   - A hold is not released while a malformed assignment names its device.
   - A Kubernetes hold is withdrawn at once, and released when no pod uses its devices. Pods
     that have succeeded or failed do not count. Their phase is read from the API server with the kubelet's credentials.
@@ -240,6 +240,16 @@ kept:
   returned: when O(assignments) is given
   type: list
   elements: str
+others:
+  description:
+    - The holds of other writers.
+    - Each entry has a C(writer), a C(unit), which may be V(holds), and the names of its C(settings) there. A unit's
+      only writer has no names.
+    - A writer is V(spec), V(fleet), V(inventory), V(named NAME), V(task), or V(shared) for C(exclusive=false).
+  returned: in check mode, if there are any
+  type: list
+  elements: dict
+  version_added: 3.0.0
 released:
   description: The allocations that this run released.
   returned: when O(assignments) is given

@@ -130,6 +130,12 @@ steps:
   returned: always
   type: list
   elements: dict
+removed_settings:
+  description: The names of the settings that this run removed from the unit, or would remove in check mode.
+  returned: if there are any, and the unit stays
+  type: list
+  elements: str
+  version_added: 3.0.0
 notes:
   description: Informational messages that do not affect RV(state), such as files that a removal leaves in place.
   returned: always

@@ -112,6 +112,24 @@ unlisted:
   type: list
   elements: str
   version_added: 2.0.0
+dropped:
+  description:
+    - Those of RV(unlisted) that the same inventory or C(bcd_writer) has set. They stay on the host, and nobody enforces
+      them until an input lists them again.
+  returned: for the role's input, if there are any
+  type: list
+  elements: str
+  version_added: 3.0.0
+others:
+  description:
+    - What other writers have set on the host.
+    - Each entry has a C(writer), a C(unit), which may be V(holds), and the names of its C(settings) there. A unit's
+      only writer has no names.
+    - A writer is V(spec), V(fleet), V(inventory), V(named NAME), V(task), or V(shared) for C(exclusive=false).
+  returned: if there are any
+  type: list
+  elements: dict
+  version_added: 3.0.0
 secrets_needed:
   description:
     - The references of secrets that a run would need and that are missing from O(secrets), such as a join token. Units

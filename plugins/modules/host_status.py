@@ -51,6 +51,22 @@ kept:
   returned: always
   type: str
   sample: the last applied configuration
+writers:
+  description:
+    - Who has set which units, settings and holds.
+    - Each entry has a C(writer), a C(unit), which may be V(holds), and the names of its C(settings) there. A unit's
+      only writer has no names.
+    - A writer is V(spec), V(fleet), V(inventory), V(named NAME), V(task), or V(shared) for C(exclusive=false).
+  returned: if the stored configuration is readable
+  type: list
+  elements: dict
+  version_added: 3.0.0
+unenforced:
+  description: The units that stay on the host although their writers have dropped them. RV(units) omits them.
+  returned: if the stored configuration is readable
+  type: list
+  elements: str
+  version_added: 3.0.0
 hostname:
   description: The kernel's hostname.
   returned: always

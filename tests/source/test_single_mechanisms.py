@@ -44,3 +44,13 @@ def test_only_a_command_has_flags_because_a_job_of_awx_has_none() -> None:
 
 def test_a_setting_goes_into_the_inventory_files_because_a_sync_erases_those_in_awx() -> None:
     assert files_with(r"bcd_\w+ (in|into) the inventory(?! files)[.,\"]") == []
+
+
+def test_only_the_policy_reads_the_options_that_say_what_a_run_removes() -> None:
+    names = "complete|exclusive|keep_units|known|node_spec|take_over|writer|writer_name|overridden_by"
+    readers = [name for name in files_with(rf"\b(options|request)\.({names})\b") if name.startswith("module_utils")]
+    assert readers == ["module_utils/converge/policy.py"]
+
+
+def test_one_file_changes_the_accepted_input() -> None:
+    assert files_with(r"\.save_asked\(") == ["module_utils/converge/accepted_input.py"]

@@ -11,6 +11,7 @@ from contextlib import suppress
 from ..engine.asked import SPEC, Settings
 from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet
+from ..nvidia import pci
 from ..nvidia.gpu import Gpu, check_select, matches
 from ..nvidia.gpu_index import physical_gpus
 from ..nvidia.vfio import read_record
@@ -48,7 +49,8 @@ def find_overruling(given: Settings, others: Settings, host: Host) -> list[Setti
             it for it in others.get(GPUS, ()) if it.get(key, given[key]) != given[key] and it["select"] not in own
         ]
         with suppress(BcdError, NotKnownYet):
-            gpus = physical_gpus(host, read_record(host)) if differing else ()
+            are_too_few = all(map(single_gpu_kind, differing)) and len(differing) < len(pci.gpus(host))
+            gpus = () if are_too_few or not differing else physical_gpus(host, read_record(host))
             if gpus and all(_entry_for(gpu, {GPUS: differing}) for gpu in gpus):
                 entries += [{"select": entry["select"], key: entry[key]} for entry in differing]
     return entries

@@ -32,7 +32,6 @@ class Change(NamedTuple):
     claims: Claims
     inherited: Sequence[str] = ()  # the names of the entries that the run keeps without listing them
     removed: Sequence[str] = ()  # those of the entries that it removes from a unit that stays
-    warnings: Sequence[str] = ()
 
 
 class Merge:
@@ -136,6 +135,17 @@ class Merge:
         ]
         return with_writers(asked, unit, claims, dropped or None)
 
+    def describe_outranking(self, unit: str) -> list[str]:
+        """Return a warning for each entry of another writer that keeps one of the run's settings from a GPU."""
+        change = self.changes[unit]
+        if change.settings is None or not any(name.startswith(f"{GPUS} ") for name in change.inherited):
+            return []
+        from .gpu_entries import describe_outranking  # loads the code that reads GPUs
+
+        shares = self.shares(unit, change.settings, change.claims)
+        given = self.rules(unit).to_settings(shares.without(change.inherited).entries)
+        return describe_outranking(given, change.settings, shares, self._host)
+
     def rules(self, unit: str) -> Shareable:
         """Return how the unit's settings split into entries."""
         return sharing_of(self.catalog(unit))
@@ -179,11 +189,7 @@ class Merge:
         self._admit_merged(unit, given, old, new)
         self.inherited[unit] = rules.to_settings(inherited)
         settings = self._settings(unit, old, in_order(new.entries, old.entries, listed, rules))
-        if not any(name.startswith(f"{GPUS} ") for name in inherited):
-            return change._replace(settings=settings)
-        from .gpu_entries import describe_outranking  # loads the code that reads GPUs
-
-        return change._replace(settings=settings, warnings=describe_outranking(respelled, settings, new, self._host))
+        return change._replace(settings=settings)
 
     def _admit_merged(self, unit: str, given: Settings, old: Shares, new: Shares) -> None:
         """Raise Refused unless the run may add its settings to those of other writers."""

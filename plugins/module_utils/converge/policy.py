@@ -3,7 +3,7 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Turn a run's options into one record: who writes, whom it replaces, what it removes, and which waits fail it.
 
-No other file reads the options in POLICY_OPTIONS. A setting or a hold has one writer, whoever listed it last:
+No other file reads the options that decide this. A setting or a hold has one writer, whoever listed it last:
 
 - "spec" is a NodeSpec, signed or not. It removes whatever it lacks, and no other writer removes what it brought.
 - "fleet" is a FleetConfig. It removes its own settings and units that it lacks.
@@ -24,7 +24,6 @@ from ..errors import Refused
 from ..formats.text import shorten
 from .options import HoldsOptions, SectionOptions, SingleUnitRequest
 
-POLICY_OPTIONS = ("complete", "exclusive", "keep_units", "known", "node_spec", "take_over", "writer", "writer_name")
 NAME = re.compile(r"[A-Za-z0-9_.-]{1,64}")
 NOBODY: frozenset[str] = frozenset()
 EVERYONE = frozenset(KINDS)

@@ -59,39 +59,42 @@ class Settlement:
 
         Raises StepFailed.
         """
-        settled = dict(outcomes)
-        for unit in self._merge.changes.keys() & outcomes.keys():
-            outcome = outcomes[unit]
-            change = self._merge.changes[unit]
-            is_requested = self._host.predicted or self._records.is_requested(unit, change.settings)
-            is_accepted = is_requested and not is_refused(outcome)
-            if is_accepted and not self._host.predicted:
-                remember(self._records, lambda asked, unit=unit: self._merge.with_claims(asked, unit))  # type: ignore[misc]
-            if change.settings is not None and _has_failed(outcome, is_unmet=unit in unmet):
-                outcome = self._after_failure(outcome, context, is_accepted=is_accepted)
-            elif is_accepted and change.removed:
-                removed = {"removed_settings": list(map(describe_entry, change.removed))}
-                outcome = outcome._replace(extra_results={**outcome.extra_results, **removed})
-            warnings = change.warnings
-            settled[unit] = outcome._replace(warnings=(*outcome.warnings, *warnings), notes=(*outcome.notes, *warnings))
+        settled = {
+            unit: self._settle(outcome, context, is_unmet=unit in unmet) if unit in self._merge.changes else outcome
+            for unit, outcome in outcomes.items()
+        }
         if not self._host.predicted:
             confirm(self._records, self._with_dropped_units)
         return settled
 
-    def _after_failure(self, outcome: Outcome, context: RunContext, *, is_accepted: bool) -> Outcome:
+    def _settle(self, outcome: Outcome, context: RunContext, *, is_unmet: bool) -> Outcome:
+        unit = outcome.unit
+        change = self._merge.changes[unit]
+        is_real = not self._host.predicted
+        is_accepted = not is_refused(outcome) and (not is_real or self._records.is_requested(unit, change.settings))
+        if is_accepted and is_real:
+            remember(self._records, lambda asked: self._merge.with_claims(asked, unit))
+        is_taken_back = False
+        if change.settings is not None and _has_failed(outcome, is_unmet=is_unmet):
+            is_taken_back = is_accepted and is_real and self._merge.policy.is_task
+            outcome = self._after_failure(outcome, context, takes_back=is_taken_back)
+        if not is_accepted:
+            return outcome
+        if change.removed and (unit in LISTS or not is_taken_back):
+            removed = {"removed_settings": list(map(describe_entry, change.removed))}
+            outcome = outcome._replace(extra_results={**outcome.extra_results, **removed})
+        warnings = self._merge.describe_outranking(unit)
+        return outcome._replace(warnings=(*outcome.warnings, *warnings), notes=(*outcome.notes, *warnings))
+
+    def _after_failure(self, outcome: Outcome, context: RunContext, *, takes_back: bool) -> Outcome:
         from .failed_entries import FailedUnit
 
         unit = outcome.unit
-        change = self._merge.changes[unit]
-        takes_back = is_accepted and self._merge.policy.is_task and not self._host.predicted
         with suppress(Refused):  # settings that have no entries are neither accepted nor another writer's
             failed = FailedUnit(outcome, self._merge, self._host, context)
             outcome = failed.with_causes()
             if takes_back:
                 failed.take_back(self._records, self._applied.get(unit), was_waiting=unit in self._waiting)
-        if is_accepted and change.removed and (unit in LISTS or not self._merge.policy.is_task):
-            removed = {"removed_settings": list(map(describe_entry, change.removed))}
-            return outcome._replace(extra_results={**outcome.extra_results, **removed})
         return outcome
 
     def _with_dropped_units(self, asked: Asked) -> Asked:

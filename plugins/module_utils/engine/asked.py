@@ -51,7 +51,7 @@ SHAPE: Fields = {
     "numbering": ({str: [str]}, None),
     "selections": ({str: {str: str}}, None),
     "predates_discovery": (bool, None),
-    "host": {"generation": NUMBER, "max_disruption": TEXT, "node_id": TEXT, "site": TEXT},
+    "host": {"generation": NUMBER, "max_disruption": TEXT, "spare_driver": (bool, None), "node_id": TEXT, "site": TEXT},
     "devices": {
         "assignments": ([{"allocation_id": str}], None),
         "passthrough": ([{"gpu": str, "instance": str}], None),

@@ -12,6 +12,7 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.option_records import from_params
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import SectionOptions
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.policy import Policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.secrets import section_context
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
@@ -200,4 +201,4 @@ def test_a_module_without_a_token_gives_none(params: dict[str, Any]) -> None:
 
 
 def test_a_section_without_secrets_provides_none() -> None:
-    assert section_context(SectionOptions()) == RunContext()
+    assert section_context(SectionOptions(), Policy()) == RunContext()

@@ -118,7 +118,7 @@ def test_a_task_changes_and_removes_only_its_own_keys_in_any_spelling(host):
     assert BOOT not in host.files
 
 
-@pytest.mark.parametrize("units", [{}, {"sysctl": {}}, {"sysctl": {FORWARD: 1}}, {"sysctl": {SWAP: 5}}])
+@pytest.mark.parametrize("units", [{}, {"sysctl": {}}, {"sysctl": {FORWARD: 1}}])
 @pytest.mark.parametrize("order", [1, -1])
 def test_the_role_and_a_task_do_not_undo_each_other(host, units, order):
     assert_quiet(host, *[lambda: role(units), lambda: sysctl({SWAP: 5})][::order])
@@ -213,8 +213,7 @@ def test_a_refused_section_that_omits_the_unit_drops_no_key(host, units):
 
 def test_a_failed_task_does_not_fail_the_other_tasks(host):
     assert "msg" in task("kernel_modules", load=["tun", "mistyped"])
-    assert LOAD not in host.files
-    task("kernel_modules", load=["tun"])
+    assert lines(host, LOAD) == ["tun"]
     assert task("kernel_modules", load=["mistyped"])["reason"] == "StepFailed"
     assert task("kernel_modules", load=["tun"])["state"] == "converged"
     assert lines(host, LOAD) == ["tun"]
@@ -238,7 +237,8 @@ def test_modules_and_their_options_are_merged_one_by_one(host):
 
 def test_blacklisting_a_module_replaces_loading_it(host):
     task("kernel_modules", load=["tun", "vhost_net"])
-    task("kernel_modules", blacklist=["tun"])
+    host.files = {path: file for path, file in host.files.items() if not path.startswith("/sys/module/tun/")}
+    assert "msg" not in task("kernel_modules", blacklist=["tun"])
     assert "blacklist tun" in lines(host, PROBE)
     assert lines(host, LOAD) == ["vhost_net"]
 

@@ -14,5 +14,5 @@ def read_asked(host):
     return json.loads(host.read(ASKED) or '{"version": 2, "units": {}}')
 
 
-def edit_asked(host, **parts):
+def edit_asked(host, /, **parts):
     host.write(ASKED, json.dumps({**read_asked(host), **parts}), 0o600)

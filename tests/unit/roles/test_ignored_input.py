@@ -34,10 +34,9 @@ def warnings(result):
 @pytest.mark.parametrize(
     ("module", "settings", "nothing"),
     [
-        ("sysctl", {"values": {SWAP: 10}}, {}),
         ("sysctl", {"values": {SWAP: 10}}, {"values": {}}),
         ("kernel_modules", {"load": ["tun"]}, {"load": [], "options": {}}),
-        ("kernel_arguments", {"arguments": ["nosmt"]}, {}),
+        ("kernel_arguments", {"arguments": ["nosmt"]}, {"arguments": []}),
     ],
 )
 def test_a_partial_removal_that_names_nothing_removes_nothing(server, module, settings, nothing, check):

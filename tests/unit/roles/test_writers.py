@@ -371,7 +371,11 @@ def test_tasks_may_name_one_gpu_in_different_ways_and_in_any_order(server):
         return task("gpu_settings", gpus=[{"select": select, "power_limit_watts": watts}])
 
     limit({"index": 0}, 300)
-    assert_quiet(server, lambda: limit({"uuid": uuids(server)[0]}, 350), lambda: limit({"model": "*"}, 400))
+    for is_first in (True, False):
+        assert limit({"uuid": uuids(server)[0]}, 350)["changed"] is is_first
+        outranked = limit({"model": "*"}, 400)
+        assert outranked["changed"] is is_first
+        assert "powerLimitWatts does not apply to uuid" in outranked["warnings"][0]
     assert query(server, "power.limit") == ["350.00", "400.00"]
 
 

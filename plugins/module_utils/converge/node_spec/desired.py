@@ -94,7 +94,7 @@ def _accepted_sections(host: Host) -> Sections:
     holds = HoldsOptions(**asked.devices._asdict(), origin=Origin.AGENT)
     memory = _required_spec_record(host)
     if memory is None:
-        units = None if asked.units is None and not records.applied() else records.enforced_units()
+        units = None if not records.applied() and asked.units is None else records.enforced_units()
         why = (
             "This host has no accepted configuration yet."
             if units is None and holds.assignments is None

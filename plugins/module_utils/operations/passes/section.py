@@ -67,7 +67,6 @@ def run_section(
             if predicted and options.planned_releases:
                 _predict_releases(options.planned_releases, host, records)
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
-            finished = _with_inventory(finished, host, records)
             finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
             if policy.judges_waits and not predicted:
                 unmet = describe_unmet(finished.outcomes, records, finished.only)
@@ -155,7 +154,8 @@ def converge_section(
     exposed = protect_holds(host, records)
     unusable = refresh_holds(finished.outcomes, host, records)
     warnings = [*finished.warnings, *undone, *unrecorded, *exposed, *unusable]
-    return finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
+    finished = finished._replace(warnings=tuple(warnings), has_protected_env=bool(exposed))
+    return finished if policy.is_module else _with_inventory(finished, host, records)
 
 
 def _with_inventory(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:

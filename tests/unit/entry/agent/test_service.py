@@ -230,7 +230,7 @@ def test_refused_settings_are_not_stored_but_deferred_ones_are(
 
     broken: dict[str, Any] = {where: raises}
     shelf.units["sysctl"] = shelf.units["sysctl"]._replace(**broken)
-    assert fault.message in json.dumps(converge(host, units={"sysctl": Y})["units"])
+    assert fault.message in json.dumps(converge(host, units={"sysctl": Y}, writer="inventory")["units"])
     assert record(host, ASKED)["units"]["sysctl"] == (Y if is_kept else X)
 
 
@@ -357,7 +357,7 @@ def test_the_disruption_limit_of_a_unit_module_applies_too(shelf: Shelf, monkeyp
     converge(host, units={"sysctl": X, "gpu-settings": Y}, only=["gpu-settings"])
     assert record(host, ASKED)["limits"] == {"sysctl": "none"}
     converge(host, units={"sysctl": X, "gpu-settings": Y}, only=["sysctl"])
-    assert record(host, ASKED)["limits"] == {}
+    assert "limits" not in record(host, ASKED)
 
 
 @pytest.mark.parametrize(
@@ -462,7 +462,7 @@ def test_an_interrupted_bind_is_finished_by_the_agent_and_reported_by_the_next_r
     (gpu, _other) = uuids(host)
     host.kill_at = 3
     with pytest.raises(Killed):
-        hold(host, assignments=[assign("a1", gpu)], generation=3, node_id="node-1")
+        hold(host, assignments=[assign("a1", gpu)], generation=3, node_id="node-1", writer="inventory")
     host.kill_at = 0
     assert Kept(host).rc == 0
     assert host.text("/etc/cdi/bcd-a1.json")
@@ -889,7 +889,7 @@ def test_a_unit_that_left_the_section_before_its_first_step_is_not_applied_by_th
         converge(host, units={"sysctl": X, "gpu-settings": Y}, max_disruption="none")
     else:
         host.unreadable.add("/etc/gpu-settings")
-        converge(host, units={"sysctl": X, "gpu-settings": Y})
+        converge(host, units={"sysctl": X, "gpu-settings": Y}, writer="inventory")
         host.unreadable.clear()
     assert "gpu-settings" in json.loads(host.text(ASKED) or "")["units"]
     converge(host, units={"sysctl": X, "gpu-settings": "unmanaged"})

@@ -495,7 +495,7 @@ def test_the_staged_token_is_given_to_the_pass(bcd: Any, host: FakeHost, monkeyp
     host.put(TOKEN_FILE, TOKEN + "\n")
     seen: list[Any] = []
 
-    def given(options: Any) -> RunContext:
+    def given(options: Any, _policy: Any) -> RunContext:
         seen.append(options.secrets)
         return RunContext()
 

@@ -33,8 +33,8 @@ REQUESTS = (
 
 
 def test_the_protocol_is_the_major_release():
-    """Releases before 2.0.0 had no protocol."""
-    assert max(int(VERSION.partition(".")[0]), 2) == PROTOCOL
+    """The next major release raises it as soon as the requests change."""
+    assert max(int(VERSION.partition(".")[0]), 3) == PROTOCOL
 
 
 @pytest.mark.parametrize("fields", REQUESTS, ids=lambda fields: fields["op"])

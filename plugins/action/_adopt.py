@@ -15,8 +15,8 @@ from ansible.errors import AnsibleActionFail
 from ..module_utils.errors import Refused
 from ..plugin_utils.files import PUBLIC, write_atomically
 from ..plugin_utils.fleet import adopted
+from ..plugin_utils.layer_names import is_layer
 from ..plugin_utils.play_hosts import included_hosts
-from ..plugin_utils.roles.layer_names import is_layer
 from ..plugin_utils.transport.action import ProgramAction
 
 OTHER_SOURCES = ("bcd_converge_units", "bcd_converge_wire_units", "bcd_converge_signed_spec")

@@ -16,12 +16,12 @@ import time
 from pathlib import Path
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.all_units import reconcile_section
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.one_unit import to_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions, SingleUnitRequest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.policy import unit_policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds as hold_passes
-from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.single_unit import to_section
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.bench import holds
 from tests.bench.bench_host import BenchHost, Work

@@ -14,7 +14,7 @@ from collections import Counter
 import yaml
 
 from ansible_collections.bettercompute.bcd.plugins.action import _devices
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.layer_names import documented_name
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.layer_names import documented_name
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.maintenance_settings import SETTINGS, SHARED
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.names import SETTABLE
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.transport import role_section

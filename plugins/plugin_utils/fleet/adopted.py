@@ -24,7 +24,7 @@ from ...module_utils.limits import check_limits
 from ...module_utils.units.normalize import merge_units, normalize_units
 from ...module_utils.units.registry import refuse_unknown
 from ...module_utils.units.settings import refusal
-from ..roles.layer_names import OVERRIDES
+from ..layer_names import OVERRIDES
 
 UNITS = "bcd_converge_units"
 GROUP_PREFIX = "bcd_adopted_"

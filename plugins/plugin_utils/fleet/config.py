@@ -16,7 +16,7 @@ from ansible.plugins.inventory import expand_hostname_range
 
 from ...module_utils.formats.coercion import to_int
 from ...module_utils.limits import MAX_VALUES
-from ..roles.layer_names import layer_names
+from ..layer_names import layer_names
 from .document import with_templates
 from .errors import (
     InputError,

@@ -20,7 +20,7 @@ from ansible import constants
 from ansible.module_utils.parsing.convert_bool import boolean
 
 from ...module_utils.formats.coercion import _from_json
-from ..roles.layer_names import layer_names
+from ..layer_names import layer_names
 from ..templates import is_plain
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .errors import fold_key

@@ -14,8 +14,8 @@ from pathlib import Path
 from ansible.parsing.dataloader import DataLoader
 from ansible.utils.vars import load_extra_vars
 
+from ..layer_names import LAYER_PREFIX, OVERRIDES, is_layer, layer_names
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
-from .layer_names import LAYER_PREFIX, OVERRIDES, is_layer, layer_names
 from .maintenance_settings import ALL, BY_OPTION, OWN_NAMES, SETTINGS, SHARED, SHARED_NAMES
 
 COLLECTION = Path(__file__).parents[3]

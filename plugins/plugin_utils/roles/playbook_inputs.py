@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from ..layer_names import OVERRIDES, documented_name, layer_names
 from ..node_spec.launch import SPECS
 from ..node_spec.source import SPEC_DIR, SPEC_FILE
-from .layer_names import OVERRIDES, documented_name, layer_names
 from .maintenance_settings import SETTINGS, SHARED
 from .names import INPUTS, NODE_SPECS, TRUE
 from .units import SIGNED_SPEC, UNITS, WIRE_UNITS

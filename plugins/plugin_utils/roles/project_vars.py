@@ -27,10 +27,10 @@ from ansible.vars.manager import VariableManager
 from ...module_utils.formats.text import join_first
 from ..fleet.inventory_files import find_other_inventory
 from ..fleet.launch import FOLDERS, inventory_folders
+from ..layer_names import documented_name
 from ..site_playbooks import READ_ONLY, Route
 from ..templates import as_template
 from ..variables import Variables
-from .layer_names import documented_name
 from .names import COLLECTION, TRUE
 from .playbook_inputs import HOLDS, decides_changes, is_dry_run, variables_read
 from .tags import selects_only_units

@@ -16,9 +16,9 @@ from ...module_utils.errors import Refused
 from ...module_utils.formats.coercion import normalize_keys
 from ...module_utils.formats.text import join_words, shorten
 from ...module_utils.units.normalize import merge_units, normalize_units
+from ..layer_names import OVERRIDES, layer_names
 from ..node_spec.source import SPEC_DIR, read_node_spec, spec_options
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
-from .layer_names import OVERRIDES, layer_names
 from .signed_spec import read_unverified
 
 UNITS = "bcd_converge_units"

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from ...converge.all_units import finish, normalized, reconcile_section
+from ...converge.one_unit import render_one, to_section
 from ...converge.options import SectionOptions, SingleUnitRequest
 from ...converge.order import Catalog
 from ...converge.policy import section_policy, unit_policy
@@ -33,7 +34,6 @@ from ...system.packages.model import version_key
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...system.systemd.probe import has_holds
 from ...tenants.qemu import running_domains
-from .single_unit import render_one, to_section
 
 
 def image_section_result(options: SectionOptions, catalog: Catalog, check_mode: bool, plans: bool) -> dict[str, Any]:

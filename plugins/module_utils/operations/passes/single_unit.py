@@ -9,15 +9,14 @@ from collections.abc import Mapping
 from typing import Any, cast
 
 from ...converge.finished import UNIT, Pass
-from ...converge.options import SectionOptions, SingleUnitRequest
+from ...converge.one_unit import render_one, to_section
+from ...converge.options import SingleUnitRequest
 from ...converge.order import Catalog
 from ...converge.policy import unit_policy
-from ...converge.result import failed_unit, render_unit, with_warnings
+from ...converge.result import failed_unit, with_warnings
 from ...converge.session import needs_helper, open_host
 from ...converge.success import describe_unmet
-from ...engine.outcome import Outcome
-from ...engine.removals import removal_word
-from ...engine.results import ConditionEntry, UnitResult
+from ...engine.results import ConditionEntry
 from ...engine.secret import DEFAULT_SECRET_REFERENCE, RunContext, Secret
 from ...errors import BcdError
 from .features import export_if_configured
@@ -31,29 +30,6 @@ def unit_context(params: Mapping[str, Any]) -> RunContext:
     secrets = {params.get("join_token_ref") or DEFAULT_SECRET_REFERENCE: Secret(token.strip())} if token else {}
     force_leave = bool(params.get("force_leave"))
     return RunContext(secrets, params.get("node_id") or "", params.get("site") or "", "token", force_leave)
-
-
-def to_section(unit: str, request: SingleUnitRequest) -> SectionOptions:
-    """Return the options of the section that has only this unit."""
-    given = request.given
-    settings = removal_word(unit) if request.settings is None else dict(request.settings)
-    return SectionOptions(
-        units={} if request.remove else {unit: settings},
-        removed_settings={unit: [settings]} if request.remove else None,
-        signed_spec=request.signed_spec,
-        max_disruption=request.max_disruption,
-        spare_driver=request.spare_driver,
-        secrets={name: secret.reveal() for name, secret in given.secrets.items()},
-        node_id=given.node_id or None,
-        site=given.site or None,
-        force_leave=given.force_leave,
-    )
-
-
-def render_one(outcome: Outcome, request: SingleUnitRequest) -> UnitResult:
-    """Return the module's result, which also reports a removal that is refused before it begins."""
-    is_refused = request.settings is None and not outcome.absent
-    return render_unit(outcome._replace(absent=True, removal="failed") if is_refused else outcome)
 
 
 def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_mode: bool) -> dict[str, Any]:

@@ -89,6 +89,8 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
     for name in in_order(records.applied().keys() & before):
         baseline = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
+        if not records.asked().is_enforced(name) and not _has_new_drift(planned, baseline):
+            continue
         if not (_needs_restoring(planned, baseline) or _is_half_made(planned, host)):
             if _has_broken(planned, baseline):
                 lost.append(planned)
@@ -145,6 +147,11 @@ def _earlier_unit_baselines(host: Host, units: Collection[str]) -> dict[str, Uni
     # A converge between a failed run and this one may have brought new settings, which a restore must not begin.
     current = {name: baseline for name, baseline in before.items() if baseline["waits"] or name not in waiting}
     return {name: current.get(name, UNKNOWN) for name in names}
+
+
+def _has_new_drift(planned: Outcome, before: UnitBaseline) -> bool:
+    """Return whether the work has undone a part of a dropped unit. A new driver is the system's update, and stays."""
+    return planned.unit != NVIDIA_DRIVER and not _drift(planned).issubset(before["shortfalls"])
 
 
 def _needs_restoring(planned: Outcome, before: UnitBaseline) -> bool:

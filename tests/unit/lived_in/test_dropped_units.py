@@ -17,7 +17,6 @@ from tests.unit.lived_in.system_update import DRIVER_UPDATES, NEW_KERNEL, publis
 from tests.unit.lived_in.test_waiting_changes import run_agent_in_a_drain
 
 pytestmark = pytest.mark.slow
-RESTORE_ENFORCES = pytest.mark.xfail(strict=True, reason="The restore after maintenance enforces dropped units.")
 LOCKS_REMAIN = "No input lists nvidia-driver any more, but bcd's locks on the driver's packages remain."
 
 
@@ -38,7 +37,6 @@ def unlock_command(run):
     return tuple(re.search(r"`(apt-mark unhold [^`]+)`", " ".join(run.printed.split()))[1].split())
 
 
-@RESTORE_ENFORCES
 @on("workstation")
 def test_patch_names_the_locks_of_a_dropped_driver_and_the_command_that_lifts_them(host, admin, site):
     drop_driver(admin, hold=True)
@@ -128,7 +126,6 @@ def test_a_rollout_restores_the_dropped_units_that_its_driver_undoes(host, admin
     assert host.faults() == []
 
 
-@RESTORE_ENFORCES
 @on("slurm")
 def test_a_reboot_does_not_bring_back_a_dropped_power_limit_that_the_site_has_ended(host, admin, site):
     apply(admin, {"gpu-settings": {"powerLimitWatts": 300}})

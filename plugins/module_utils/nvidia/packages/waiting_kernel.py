@@ -91,7 +91,8 @@ def waiting_kernel(host: Host) -> str:
     query = _waiting_query(packages)
     if not query:
         return ""
-    advice = _way_out(packages, StateFiles(host).applied())
+    records = StateFiles(host)
+    advice = _way_out(packages, [unit for unit in records.applied() if records.asked().is_enforced(unit)])
     return _describe_waiting(packages, host.ask(query), advice, host.ask)
 
 

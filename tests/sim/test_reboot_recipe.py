@@ -59,7 +59,7 @@ def boot_id(host):
 
 
 def test_every_page_has_the_same_recipe():
-    [(_indent, _language, role)] = FENCE.findall((TOP / "roles/bcd_converge/README.md").read_text("utf-8"))
+    _indent, _language, role = FENCE.findall((TOP / "roles/bcd_converge/README.md").read_text("utf-8"))[0]
     [readme] = yaml.safe_load(FILES["site.yml"])
     [play] = yaml.safe_load(role)
     assert play["roles"] == readme["roles"]

@@ -30,10 +30,11 @@ PLAYBOOK = """
   tasks:
     - bettercompute.bcd.hugepages: {pages2m: 4}
       vars: {bcd_program_pass: false}
-    - ansible.builtin.set_fact:
-        bcd_converge_units: {sysctl: {kernel.perf_event_paranoid: 1}}
 - import_playbook: bettercompute.bcd.converge
+  vars: &edited
+    bcd_converge_units: {sysctl: {kernel.perf_event_paranoid: 1}}
 - import_playbook: bettercompute.bcd.plan
+  vars: *edited
 - import_playbook: bettercompute.bcd.status
 """
 CONFIG = '\ufeffunits = false\r\n[sysctl]\r\nallowed_keys = [\r\n  "kernel.perf_event_paranoid",\r\n]\r\n'
@@ -52,6 +53,8 @@ def test_only_the_hosts_variable_removes_its_own_keys(tmp_path):
     lines = host.read("/etc/sysctl.d/90-bcd.conf").splitlines()[1:]
     assert lines == ["kernel.perf_event_paranoid = 1", "net.ipv4.ip_forward = 1", "vm.max_map_count = 70000"]
     assert not host.read("/etc/modules-load.d/bcd.conf")
-    assert played.out.count("Not in this input, and left alone: hugepages, cpu.") == 2, played.out
+    assert "one-01 changed: sysctl (removed settings: vm.dirty_ratio)" in played.out
+    others = "Set by a task or a play: sysctl (net.ipv4.ip_forward, vm.max_map_count), hugepages, cpu."
+    assert played.out.count(others) == 2, played.out  # in plan and in status
     warnings = " ".join(played.err.split())
     assert "one-01: /etc/bcd/config.toml: the key 'units' above the first table is ignored." in warnings

@@ -28,7 +28,7 @@ def test_one_play_gives_every_node_cuda_and_only_gpu_nodes_a_driver(tmp_path):
     with bare_host(tmp_path) as gpu, bare_host(tmp_path, name="login-01", device=None) as login:
         project = Project(tmp_path / "project", gpu, login)
         for host in project.hosts:  # a container has no boot loader and no governor
-            variables = {**host.variables(), "bcd_converge_overrides": {}}
+            variables = {**host.variables(), "bcd_converge_overrides_gpu_nodes": {}}
             (project.folder / f"host_vars/{host.name}.json").write_text(json.dumps(variables))
         (project.folder / "nodes.yml").write_text(FILES["nodes.yml"])
         (project.folder / "cuda.yml").write_text(re.sub(r"https://\S+/", URL, FILES["cuda.yml"]))

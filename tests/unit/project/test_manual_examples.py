@@ -88,7 +88,7 @@ def test_settings_and_options_are_valid(block: Block) -> None:
     for key, value in entries(document):
         if key in ("bcd_converge_units", "host") and isinstance(value, dict):
             assert_valid_section(normalize_units(value))
-        elif key == "bcd_converge_overrides":
+        elif str(key).startswith("bcd_converge_overrides"):
             assert set(value) <= set(ORDER)
             section = units_of("inventory.yml") | units_of("gpus.yml")
             assert_valid_section(merge_units(section, value))

@@ -4,9 +4,9 @@ breaking_changes:
     01. If a NodeSpec that stayed ``PROGRESSING`` is now ``FAILED``, and ``converge`` fails for its host, no retry could
     have applied it. Fix the cause that its ``message`` names, and send it again.
   - >-
-    02. If a host with ``[host] units = false`` now binds holds, or its agent repairs holds and checks its GPUs, that key no
-    longer turns all of bcd off. To keep bcd from the host, disable ``bcd-agent.timer`` and ``bcd-helper.socket``, and
-    leave it out of ``bcd_hosts``.
+    02. If a host with ``[host] units = false`` now binds holds, or its agent repairs holds and checks its GPUs, that
+    key no longer turns all of bcd off. To keep bcd from the host, disable ``bcd-agent.timer`` and
+    ``bcd-helper.socket``, and leave it out of ``bcd_hosts``.
 bugfixes:
   - >-
     Holds - ``[host] units = false`` also refused holds, with "this host's configuration is managed outside bcd". It now

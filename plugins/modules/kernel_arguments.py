@@ -130,7 +130,7 @@ deferred:
   version_added: 1.2.0
 removed_settings:
   description: The names of the settings that this run removed from the unit, or would remove in check mode.
-  returned: if there are any, and the unit stays
+  returned: if there are any; for a whole unit, only those of other writers
   type: list
   elements: str
   version_added: 3.0.0

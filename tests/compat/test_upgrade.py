@@ -245,7 +245,7 @@ def test_hosts_of_the_first_release_are_recognized_before_and_after_a_run(releas
     expected = release.commit == RELEASES[0]
     for tree in (folder / host for folder in (fleet.trees, trees) for host in fleet.hosts):
         host = FakeHost({ASKED: (tree / ASKED[1:]).read_text()})
-        assert StateFiles(host).is_from_first_release() is expected, tree
+        assert StateFiles(host).asked().predates_discovery is expected, tree
 
 
 def test_a_generation_older_than_the_release_accepted_is_refused(current, fleet, tmp_path):

@@ -50,7 +50,8 @@ class FailedUnit:
         by_writer: dict[str, list[str]] = {}
         for name in self._causes:
             by_writer.setdefault(self._new.writer_of(name), []).append(name)
-        texts = [describe_cause(self._name, names, writer) for writer, names in by_writer.items()]
+        is_module = self._merge.policy.is_module
+        texts = [describe_cause(self._name, names, writer, is_module=is_module) for writer, names in by_writer.items()]
         outcome = self._outcome
         if not texts:
             return outcome

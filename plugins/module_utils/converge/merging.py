@@ -31,7 +31,7 @@ class Change(NamedTuple):
     settings: Settings | None
     claims: Claims
     inherited: Sequence[str] = ()  # the names of the entries that the run keeps without listing them
-    removed: Sequence[str] = ()  # those of the entries that it removes from a unit that stays
+    removed: Sequence[str] = ()  # those of the entries that it removes; of a unit that goes, only other writers'
 
 
 class Merge:
@@ -85,12 +85,14 @@ class Merge:
             claims = dict(self.shares(unit, change.settings, change.claims).claims)
             claims[own] = sorted(claims[own] - names)
             claims[other] = sorted({*claims.get(other, ()), *names})
+            if names and not claims[own]:
+                del claims[own]
             self.changes[unit] = change._replace(claims=claims)
 
     def drop(self, unit: str) -> Settings | None:
         """Return the settings that the other writers have in a unit that the run lacks, or None if there are none."""
         if all(map(self.policy.replaces, self.earlier.writers.get(unit, {}))):
-            self.changes[unit] = Change(None, {})
+            self._remove_whole(unit)
             return None
         old = self.accepted(unit)
         new = self._without_replaced(old)
@@ -107,7 +109,7 @@ class Merge:
         if parts is None:
             if SPEC in self.earlier.writers.get(unit, {}) and not self.policy.replaces(SPEC):
                 raise Refused(f"{unit}: Cannot remove a unit that a NodeSpec has brought. {HOW_TO_REMOVE_SPECS}")
-            self.changes[unit] = Change(None, {})
+            self._remove_whole(unit)
             return None
         old = self.accepted(unit)
         names = {name for part in parts for name in self._selected(unit, part, old)}
@@ -239,6 +241,11 @@ class Merge:
         rules = self.rules(unit)
         overruling = find_overruling(given, rules.to_settings(others.entries), self._host)
         return others.without(rules.to_entries({GPUS: overruling})) if overruling else others
+
+    def _remove_whole(self, unit: str) -> None:
+        others = [writer for writer in self.earlier.writers.get(unit, {}) if not self.policy.is_own(writer)]
+        claims = self.accepted(unit).claims if others else {}
+        self.changes[unit] = Change(None, {}, removed=[name for writer in others for name in claims.get(writer, ())])
 
     def _keep_rest(self, unit: str, old: Shares, new: Shares) -> Settings | None:
         settings = self._settings(unit, old, new.entries) if new.claims else None

@@ -102,7 +102,7 @@ class SectionOptions(NamedTuple):
     take_over: bool = False
     writer: Annotated[Optional[Literal["fleet", "inventory"]], PRIVATE] = None
     writer_name: Annotated[Optional[str], PRIVATE] = None
-    # The part of the units that a play lays over the inventory's, or the inventory over a task's, and its bcd_writer.
+    # The part of the units that a play lays over the inventory's, or the inventory over a play's, and its bcd_writer.
     overridden_units: Annotated[Optional[Mapping[str, Any]], PRIVATE] = None
     overridden_by: Annotated[Optional[str], PRIVATE] = None
     # By unit, a list of partial settings. Their entries go unless the section lists them. Null selects a whole key.

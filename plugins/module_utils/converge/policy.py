@@ -160,11 +160,12 @@ def _with_removals(policy: Policy, options: SectionOptions) -> Policy:
     replaces_all = options.keep_units is False
     is_explicit = replaces_all or options.take_over
     writer = INVENTORY if policy.is_task and is_explicit else policy.writer
-    of_overrides = INVENTORY if policy.is_task else TASK
+    is_play = options.writer is None
+    of_overrides = INVENTORY if is_play else TASK
     replaced = _own(writer)
     if options.overridden_by is not None:
         of_overrides = _named(options.overridden_by)
-        replaced |= NOBODY if policy.is_task else {of_overrides}  # a play's overrides are all of its input
+        replaced |= NOBODY if is_play else {of_overrides}  # a play's overrides are all of its input
     is_fleet = options.writer == FLEET
     removed = frozenset([writer]) if is_fleet else NOBODY
     if options.take_over:

@@ -120,7 +120,10 @@ def _is_named(unit: str, options: SectionOptions, policy: Policy) -> bool:
 
 
 def _is_dropped(unit: str, options: SectionOptions, merge: Merge) -> bool:
-    """Return whether the run's writer has set this unit, which it now lacks. A run for other units does not say."""
+    """Return whether the run's writer has set this unit, which it now lacks. A run for other units does not say.
+
+    In a unit of other writers, it has dropped only the settings that it has there.
+    """
     policy = merge.policy
     if (
         policy.is_task
@@ -129,7 +132,9 @@ def _is_dropped(unit: str, options: SectionOptions, merge: Merge) -> bool:
         or (options.only is not None and unit not in options.only)
     ):
         return False
-    return any(map(policy.is_own, merge.claims(unit) or ()))
+    claims = merge.claims(unit) or {}
+    own = list(filter(policy.is_own, claims))
+    return bool(own) and (len(own) == len(claims) or any(claims[writer] for writer in own))
 
 
 def _refuse_selecting(unit: str, claims: Claims, options: SectionOptions, policy: Policy) -> None:

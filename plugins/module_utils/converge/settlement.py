@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Any
 
-from ..engine.asked import Asked
+from ..engine.asked import TASKS, Asked
 from ..engine.host import Host
 from ..engine.outcome import Outcome
 from ..engine.secret import RunContext
@@ -21,7 +21,8 @@ from .merging import Merge
 from .scope import Scope
 from .writers import describe_entry, list_claims
 
-LISTS = (KERNEL_ARGUMENTS, KERNEL_MODULES, SYSCTL)  # their entries are independent, so each writer's can be enforced
+# Their entries are independent. In any other unit, a task that may never run again must not keep dropped ones enforced.
+LISTS = (KERNEL_ARGUMENTS, KERNEL_MODULES, SYSCTL)
 
 
 class Settlement:
@@ -99,13 +100,16 @@ class Settlement:
 
     def _with_dropped_units(self, asked: Asked) -> Asked:
         policy = self._merge.policy
-        for unit in self._scope.kept:
+        for unit in () if policy.is_task else self._scope.kept:
             claims = asked.writers.get(unit, {})
             own = set(filter(policy.is_own, claims))
-            if unit in self._waiting and claims and not policy.is_task and all(map(policy.replaces, claims)):
+            if unit in self._waiting and claims and all(map(policy.replaces, claims)):
                 asked = with_dropped(asked, unit)  # in any run, or the agent would begin a change that was given up
             elif unit in self._scope.dropped and not own <= {*asked.dropped.get(unit, ())}:
-                asked = with_dropped(asked, unit, own if unit in LISTS else None)
+                asked = with_dropped(asked, unit, own if unit in LISTS else own | claims.keys() & {*TASKS})
+            elif own and not policy.is_spec and len(own) < len(claims) and not any(claims[it] for it in own):
+                rest = {writer: names for writer, names in claims.items() if writer not in own}
+                asked = with_writers(asked, unit, rest, asked.dropped.get(unit))
         return asked
 
     def others(self) -> list[dict[str, Any]]:

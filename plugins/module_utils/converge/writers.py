@@ -62,17 +62,22 @@ def describe_others(claims: Iterable[Mapping[str, Any]]) -> list[str]:
     return [f"Set by {describe_writer(writer)}: {', '.join(parts[writer])}." for writer in by_rank(parts)]
 
 
-def describe_dropped(units: Iterable[str]) -> list[str]:
-    """Return a line on the units that an input has set and now lacks, if there are any."""
+def describe_dropped(units: Iterable[str], others: Iterable[Mapping[str, Any]] = ()) -> list[str]:
+    """Return a line on the units that an input has set and now lacks, if there are any.
+
+    `others` are the entries of `list_claims` for other writers. The advice removes nothing of theirs.
+    """
     names = in_order(units)
     if not names:
         return []
-    removals = ", ".join(f"{unit}: {removal_word(unit)}" for unit in names)
-    return [f"No longer listed, but still on the host: {', '.join(names)}. To remove, set {removals}."]
+    shared = {claim["unit"] for claim in others}
+    parts = ", ".join(f"this input's part of {unit}" if unit in shared else unit for unit in names)
+    removals = ", ".join(f"{unit}: {'{}' if unit in shared else removal_word(unit)}" for unit in names)
+    return [f"No longer listed, but still on the host: {parts}. To remove, set {removals}."]
 
 
-def describe_cause(unit: str, names: Sequence[str], writer: Writer) -> str:
-    """Return the end of an error that another writer's entries cause."""
+def describe_cause(unit: str, names: Sequence[str], writer: Writer, *, is_module: bool) -> str:
+    """Return the end of an error that another writer's entries cause. A module reads no overrides."""
     entries = join_first(list(map(describe_entry, names)), MAX_NAMES)
     cause = f"This input does not list {entries}, which {describe_writer(writer)} has set."
     if writer == SPEC:
@@ -80,7 +85,8 @@ def describe_cause(unit: str, names: Sequence[str], writer: Writer) -> str:
     module = f"the module {unit.replace('-', '_')} with state: {removal_word(unit)}"
     if all(name.startswith("gpus ") for name in names):
         return f"{cause} To remove all entries of gpus, set gpus: []. To remove one, give it to {module}."
-    if unit == "kernel-arguments" or any(" " in name for name in names):  # null would remove the whole list
+    is_item = unit == "kernel-arguments" or any(" " in name for name in names)  # null would remove the whole list
+    if is_module or is_item:
         return f"{cause} To remove it, give it to {module}."
     nulls = join_first([f"{name}: null" for name in names], MAX_NAMES)
     return f"{cause} To remove it, set {unit}: {{{nulls}}} in bcd_converge_overrides."

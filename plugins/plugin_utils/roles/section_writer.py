@@ -32,7 +32,7 @@ def section_writer(variables: Variables, is_shipped: bool, with_removals: bool =
     writer = origins.writer_of(UNITS, WIRE_UNITS)
     is_fleets = writer.is_inventory and has_fleet_units(variables)
     options: dict[str, Any] = {}
-    if not writer.is_anonymous_play:
+    if writer.is_inventory:
         options["writer"] = "fleet" if is_fleets else "inventory"
     if has_signed_spec(variables):
         return options
@@ -62,8 +62,11 @@ def has_fleet_units(variables: Variables) -> bool:
 
 
 def _other_writers(origins: Origins, writer: Writer, layers: Layers) -> dict[str, Writer]:
-    """Return the writer of each layer from the other side. A named call owns all the settings that it sends."""
-    if writer.name and not writer.is_inventory:
+    """Return the writer of each layer from the other side.
+
+    An inventory without units has no run that would remove a deleted override, so a named call owns those too.
+    """
+    if writer.name and not writer.is_inventory and not origins.inventory_has(UNITS, WIRE_UNITS):
         return {}
     writers = {name: origins.writer_of(name) for name in layers}
     return {name: other for name, other in writers.items() if other.is_inventory != writer.is_inventory}

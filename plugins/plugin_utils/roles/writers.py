@@ -36,11 +36,6 @@ class Writer(NamedTuple):
     is_inventory: bool
     name: str = ""
 
-    @property
-    def is_anonymous_play(self) -> bool:
-        """Whether its input only adds, as a module's task does."""
-        return not self.is_inventory and not self.name
-
 
 class Origins:
     """The origins of a task's variables. `is_shipped`: only the collection's playbooks run the task.
@@ -62,6 +57,10 @@ class Origins:
         if all(map(self._is_inventorys, given)):
             return Writer(is_inventory=True, name=self._inventory_name())
         return Writer(is_inventory=False)
+
+    def inventory_has(self, *inputs: str) -> bool:
+        """Return whether the inventory has any of these variables, even if a play hides it."""
+        return any(name in self._inventory for name in inputs)
 
     def warn_of_ignored_name(self, writers: Sequence[Writer], input_name: str) -> None:
         """Warn if a play has set a name that none of these writers has."""

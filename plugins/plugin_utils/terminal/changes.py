@@ -30,7 +30,7 @@ def describe_changes(result: Mapping[str, Any], host: str, planned: bool) -> lis
 
 def describe_dropped_units(result: Mapping[str, Any], host: str) -> list[str]:
     """Return a line on the units that the section's writer has set and now lacks, if there are any."""
-    return [f"{host}: {line}" for line in describe_dropped(result.get("dropped") or [])]
+    return [f"{host}: {line}" for line in describe_dropped(result.get("dropped") or [], result.get("others") or [])]
 
 
 def describe_removed_settings(unit: str, names: Sequence[str], planned: bool) -> str:

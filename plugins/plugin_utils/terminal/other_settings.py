@@ -9,7 +9,6 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from ...module_utils.converge.writers import describe_dropped, describe_others
-from ...module_utils.engine.unit_names import in_order
 from ..report.host_facts import is_devices_result
 from ..report.shapes import TEXT, Each, maybe
 from .changes import describe_unlisted
@@ -22,6 +21,7 @@ class OtherSettings:
 
     def __init__(self) -> None:
         self._dropped: set[str] = set()
+        self._beside_dropped: list[Mapping[str, Any]] = []
         self._unlisted: list[str] = []
         self._other_units: list[Any] = []
         self._other_holds: list[Any] = []
@@ -33,13 +33,15 @@ class OtherSettings:
         if is_devices_result(result):
             self._other_holds = others
         elif "section" in result:
-            self._dropped.update(maybe(result.get("dropped"), Each(TEXT)) or ())
+            dropped = maybe(result.get("dropped"), Each(TEXT)) or ()
+            self._dropped.update(dropped)
+            self._beside_dropped += [entry for entry in others if entry["unit"] in dropped]
             self._unlisted = maybe(result.get("unlisted"), Each(TEXT)) or []
             self._other_units = others
 
     def describe(self, listed: Collection[str], is_plan: bool) -> list[str]:
         """Return the line on dropped units, and for a plan the rest. `listed` are the units of all the run's tasks."""
-        lines = describe_dropped(in_order(self._dropped))
+        lines = describe_dropped(self._dropped, self._beside_dropped)
         if not is_plan:
             return lines
         covered = {*listed, *self._dropped, *(entry["unit"] for entry in self._other_units)}

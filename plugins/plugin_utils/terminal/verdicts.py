@@ -10,7 +10,6 @@ from typing import Any
 
 from ...module_utils.converge.summary import FAIL_ON
 from ...module_utils.converge.writers import HOLDS, describe_dropped
-from ...module_utils.engine.unit_names import in_order
 from ...module_utils.units.normalize import normalize_unit_name
 from ..node_spec.source import read_node_spec
 from ..report.document import verdict
@@ -47,12 +46,14 @@ def _describe_lacking_units(status: Mapping[str, Any], host: Variables) -> list[
         return []
     own_labels = () if is_spec else _labels_of(writer)
     entries = [entry for entry in status.get("writers") or () if entry["unit"] not in (*listed, HOLDS)]
-    dropped = {entry["unit"] for entry in entries if entry["writer"] in own_labels}
+    others = [entry for entry in entries if entry["writer"] not in own_labels]
+    of_others = {entry["unit"] for entry in others}  # the report names them
+    own = [entry for entry in entries if entry["writer"] in own_labels]
+    dropped = {entry["unit"] for entry in own if entry["settings"] or entry["unit"] not in of_others}
     if has_fleet_units(host):  # its next run removes the units that are still enforced
         dropped.intersection_update(status.get("unenforced") or ())
-    of_others = {entry["unit"] for entry in entries if entry["writer"] not in own_labels}  # the report names them
     unlisted = {unit["unit"] for unit in status.get("units") or ()} - listed - dropped - of_others
-    return [*describe_dropped(in_order(dropped)), *describe_unlisted(unlisted)]
+    return [*describe_dropped(dropped, others), *describe_unlisted(unlisted)]
 
 
 def _labels_of(writer: Writer) -> tuple[str, ...]:

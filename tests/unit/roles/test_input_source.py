@@ -88,7 +88,9 @@ def test_an_inventory_and_a_call_send_their_own_names(host):
     assert source(host(inventory)) == {"writer": "inventory", "writer_name": "site"}
     assert source(host(inventory, {UNITS: {}})) == {}
     named = host({**inventory, FIRST: SYSCTL}, {UNITS: {}, "bcd_writer": "database"})
-    assert source(named) == {"writer": "inventory", "writer_name": "database"}
+    assert source(named) == {"writer_name": "database", "overridden_units": SYSCTL, "overridden_by": "site"}
+    without_units = host({FIRST: SYSCTL}, {UNITS: {}, "bcd_writer": "database"})
+    assert source(without_units) == {"writer_name": "database"}
 
 
 def test_holds_have_the_same_writers(host):

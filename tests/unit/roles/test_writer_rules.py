@@ -11,6 +11,7 @@ from itertools import count
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.changes import describe_dropped_units
 from tests.unit.converge.test_root_lists import run_agent
 from tests.unit.converge.test_shared_settings import BOOT, FORWARD, MAPS, SWAP, lines, play, proc, role, task
 from tests.unit.entry.helper.helped import DEVICES, SECTION, ask, stand_in
@@ -295,3 +296,52 @@ def test_a_task_that_cannot_save_its_input_fails_and_leaves_the_earlier_one(host
         assert "No space left" in task("sysctl", values={SWAP: 10})["msg"]
     run_agent(host)
     assert keys(host) == {FORWARD}
+
+
+# -- a named role beside the inventory
+
+
+def test_a_deleted_override_goes_although_a_named_role_has_carried_it(host):
+    override = {"sysctl": {MAPS: 70000}}
+    role({"sysctl": {SWAP: 10, MAPS: 70000}})
+    play({"kernel-modules": {"load": ["tun"]}, **override}, writer_name="database", overridden_units=override)
+
+    role({"sysctl": {SWAP: 10}})
+
+    assert keys(host) == {SWAP}
+    assert "dropped" not in play({"kernel-modules": {"load": ["tun"]}}, writer_name="database")
+
+
+@pytest.mark.slow
+def test_a_unit_that_a_name_drops_stays_enforced_for_the_inventory(server):
+    role({"gpu-settings": {"powerLimitWatts": 500}})
+    play({"gpu-settings": {"ecc": True}}, writer_name="database")
+    play({}, writer_name="database")
+    server.machine.cards[0].power = 700
+    run_agent(server)
+    assert query(server, "power.limit") == ["500.00", "500.00"]
+
+
+def test_the_advice_for_a_shared_unit_removes_only_the_inputs_own_part(host):
+    role({"sysctl": {SWAP: 10}})
+    task("sysctl", values={MAPS: 70000})
+    [line] = describe_dropped_units(role({}), "one")
+    assert line.endswith("To remove, set sysctl: {}.")
+
+    role({"sysctl": {}})
+
+    assert keys(host) == {MAPS}
+    assert "dropped" not in role({})
+
+
+def test_removing_a_unit_names_the_settings_of_other_writers(host):
+    role({"sysctl": {SWAP: 10}})
+    task("sysctl", values={MAPS: 70000})
+    assert role({"sysctl": "absent"})["units"][0]["removed_settings"] == [MAPS]
+
+
+def test_a_module_that_fails_for_an_earlier_tasks_key_gets_a_modules_way_out(host):
+    task("sysctl", values={MAPS: 70000})
+    del host.files[proc(MAPS)]
+    assert "give it to the module sysctl with state: absent" in task("sysctl", values={SWAP: 10})["msg"]
+    assert "msg" not in task("sysctl", values={MAPS: None}, state="absent")

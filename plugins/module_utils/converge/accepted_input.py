@@ -15,14 +15,15 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
-from ..engine.asked import Asked, Claims, KeptHolds, KeptSection, Settings, SpecEntry, Writer, to_kept
-from ..engine.codes import DISRUPTIONS
+from ..engine.asked import Asked, KeptHolds, KeptSection, Settings, SpecEntry, to_kept
+from ..engine.codes import DISRUPTIONS, Limit
 from ..engine.outcome import Outcome
 from ..engine.plan import Hook, Plan, Unit
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import K8S_JOIN
+from ..engine.writer_kinds import Claims, Writer
 from ..errors import BcdError, Refused
-from .options import ANY_DISRUPTION, Limit, SectionOptions
+from .options import ANY_DISRUPTION, SectionOptions
 from .policy import Policy
 from .summary import UnitRequest
 

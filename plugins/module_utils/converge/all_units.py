@@ -9,13 +9,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from ..engine import unit_names
-from ..engine.asked import SECTIONS, SPEC, Asked
+from ..engine.asked import Asked
 from ..engine.host import Host
 from ..engine.outcome import Advice, Outcome
 from ..engine.secret import RunContext
 from ..engine.spec_defaults import with_spec_defaults
 from ..engine.state_files import StateFiles
 from ..engine.state_format import AGENT
+from ..engine.writer_kinds import SECTIONS, SPEC
 from ..errors import BcdError, Refused, StepFailed
 from ..limits import check_limits
 from ..trust.config import config_warnings

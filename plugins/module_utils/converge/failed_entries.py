@@ -13,6 +13,7 @@ from collections.abc import Collection
 from functools import cached_property
 
 from ..engine.asked import Asked, Settings
+from ..engine.codes import Limit
 from ..engine.host import Host
 from ..engine.outcome import Outcome
 from ..engine.plan import Unit
@@ -22,7 +23,7 @@ from ..engine.state_files import StateFiles
 from ..errors import Refused, join_texts, sentence
 from .accepted_input import remember, with_dropped, with_settings, with_unit_of, with_writers
 from .merging import Merge
-from .options import ANY_DISRUPTION, Limit
+from .options import ANY_DISRUPTION
 from .order import reconcile_unit
 from .shares import Entries, Shares
 from .summary import UnitRequest

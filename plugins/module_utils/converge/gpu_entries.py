@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from ..engine.asked import SPEC, Settings
+from ..engine.asked import Settings
 from ..engine.host import Host
+from ..engine.writer_kinds import SPEC
 from ..errors import BcdError, NotKnownYet
 from ..nvidia import pci
 from ..nvidia.gpu import Gpu, check_select, matches

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
+from ..engine.codes import Limit
 from ..engine.host import Host
 from ..engine.predicted_host import PredictedHost
 from ..engine.secret import RunContext
@@ -20,7 +21,7 @@ from ..engine.unit_names import ORDER
 from ..errors import Refused, StaleGeneration
 from ..formats.text import join_first
 from .accepted_input import is_refused, is_stricter, remember, with_limit
-from .options import ANY_DISRUPTION, HoldsOptions, Limit, SectionOptions
+from .options import ANY_DISRUPTION, HoldsOptions, SectionOptions
 from .order import Catalog, reconcile_units
 from .policy import Policy
 from .summary import UnitRequest

@@ -9,10 +9,11 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
-from ..engine.asked import INVENTORY, SPEC, TASK, TASKS, Asked, Claims, Settings, Writer
+from ..engine.asked import Asked, Settings
 from ..engine.host import Host
 from ..engine.plan import Shareable
 from ..engine.state_files import StateFiles
+from ..engine.writer_kinds import INVENTORY, SPEC, TASK, TASKS, Claims, Writer
 from ..errors import NotKnownYet, Refused
 from ..formats.text import join_first
 from ..units.sharing import GPUS, selected_by, sharing_of

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Annotated, Any, Literal, NamedTuple, Optional
 
-from ..engine.asked import Limit as Limit  # noqa: PLC0414  # the options' users import it here
+from ..engine.codes import Limit
 from ..engine.secret import RunContext
 from .option_records import Option
 

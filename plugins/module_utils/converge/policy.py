@@ -19,7 +19,7 @@ import re
 from collections.abc import Collection
 from typing import Any, NamedTuple
 
-from ..engine.asked import FLEET, INVENTORY, KINDS, NAMED, SHARED, SPEC, TASK, TASKS, Writer, kind_of
+from ..engine.writer_kinds import FLEET, INVENTORY, KINDS, NAMED, SHARED, SPEC, TASK, TASKS, Writer, kind_of
 from ..errors import Refused
 from ..formats.text import shorten
 from .options import HoldsOptions, SectionOptions, SingleUnitRequest

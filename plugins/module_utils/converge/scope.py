@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ..engine.asked import INVENTORY, Claims
 from ..engine.host import Host
 from ..engine.outcome import Outcome, Pending
 from ..engine.predicted_host import PredictedHost
@@ -16,6 +15,7 @@ from ..engine.removals import OVERRIDDEN, removal_word
 from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import IOMMU, K8S_JOIN, ORDER, VFIO, in_order
+from ..engine.writer_kinds import INVENTORY, Claims
 from ..errors import Refused
 from .accepted_input import is_refused
 from .merging import Merge

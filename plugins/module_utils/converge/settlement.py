@@ -9,12 +9,13 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import Any
 
-from ..engine.asked import TASKS, Asked
+from ..engine.asked import Asked
 from ..engine.host import Host
 from ..engine.outcome import Outcome
 from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import KERNEL_ARGUMENTS, KERNEL_MODULES, SYSCTL
+from ..engine.writer_kinds import TASKS
 from ..errors import Refused
 from .accepted_input import confirm, is_refused, remember, with_dropped, with_unit_of, with_writers
 from .merging import Merge

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from ..engine.asked import SPEC, Claims, Writer, by_rank
 from ..engine.plan import Shareable
+from ..engine.writer_kinds import SPEC, Claims, Writer, by_rank
 
 Entries = dict[str, str]
 

@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from ..engine.asked import FLEET, INVENTORY, SHARED, SPEC, TASK, Claims, Writer, by_rank
 from ..engine.removals import removal_word
 from ..engine.unit_names import in_order
+from ..engine.writer_kinds import FLEET, INVENTORY, SHARED, SPEC, TASK, Claims, Writer, by_rank
 from ..formats.text import join_first
 
 HOLDS = "holds"  # in place of a unit

@@ -9,25 +9,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, Literal, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from ..formats.released_wording import is_input_of_0_1_0
-from .codes import DISRUPTIONS
+from .codes import DISRUPTIONS, Limit
 from .spec_defaults import with_spec_defaults
 from .state_format import Fields
+from .writer_kinds import INVENTORY, SHARED, SPEC, TASK, Claims, Writer, by_rank, kind_of
 
-Limit = Literal["none", "service", "gpu"]  # a max_disruption
 Settings = Mapping[str, Any]
 Items = Sequence[Mapping[str, Any]]
-Writer = str  # one of KINDS, or "named NAME"
-# A unit's writers, each with the names of its entries (see units/sharing.py). An entry that none names belongs to the
-# first of them in KINDS, so a unit's only writer needs no names.
-Claims = Mapping[Writer, Sequence[str]]
-
-# converge/policy.py says what each may remove.
-SPEC, FLEET, INVENTORY, NAMED, TASK, SHARED = KINDS = ("spec", "fleet", "inventory", "named", "task", "shared")
-TASKS = (TASK, SHARED)
-SECTIONS = (SPEC, FLEET, INVENTORY, NAMED)  # each run of these lists all that they want
 
 TEXT = (str, None)
 NUMBER = (int, None)
@@ -64,11 +55,6 @@ SHAPE: Fields = {
 }
 PLAIN_KEYS = ("limits", "newest_units", "listed", "own", "from_helper", "numbering", "selections")
 OWNERS = {"section": INVENTORY, "omitted": INVENTORY, "task": TASK, "kept": SHARED}  # the words of version 1
-
-
-def kind_of(writer: Writer) -> str:
-    """Return the writer without its name."""
-    return writer.partition(" ")[0]
 
 
 class KeptSection(NamedTuple):
@@ -151,11 +137,6 @@ class Asked(NamedTuple):
             return "none"
         lowest: Limit = min(limits, key=DISRUPTIONS.index)
         return lowest
-
-
-def by_rank(writers: Collection[Writer]) -> list[Writer]:
-    """Sort writers by KINDS, and leave out those of an unknown kind."""
-    return [writer for kind in KINDS for writer in sorted(writers) if kind_of(writer) == kind]
 
 
 Kept = TypeVar("Kept", KeptSection, KeptHolds)

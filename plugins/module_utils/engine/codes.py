@@ -79,6 +79,7 @@ REMOVING: tuple[Removal, ...] = ("waiting", "failed")
 
 # How much a step disrupts the host's workloads, mildest first. A `reboot` step is always held back.
 Disruption = Literal["none", "service", "gpu", "reboot"]
+Limit = Literal["none", "service", "gpu"]  # a max_disruption
 DISRUPTIONS: tuple[Disruption, ...] = get_args(Disruption)
 
 # `Host` applies the first four, and the reconcile loop handles the others itself.

@@ -12,10 +12,10 @@ from ..converge.merging import Merge
 from ..converge.option_records import from_params
 from ..converge.options import SectionOptions
 from ..converge.policy import section_policy
-from ..engine.asked import INVENTORY, SPEC
 from ..engine.host import Host
 from ..engine.spec_defaults import with_spec_defaults
 from ..engine.state_files import StateFiles
+from ..engine.writer_kinds import INVENTORY, SPEC
 from ..errors import Refused
 from ..units import registry
 

@@ -11,9 +11,10 @@ from typing import Any
 from ..converge import summary
 from ..converge.accepted_input import is_stricter
 from ..converge.node_spec.desired import accepted_config, unit_names
-from ..converge.options import Limit, Origin
+from ..converge.options import Origin
 from ..converge.result import error_result, render_unit
 from ..converge.session import open_host
+from ..engine.codes import Limit
 from ..engine.host import Host
 from ..engine.results import UnitResult
 from ..engine.state_files import StateFiles

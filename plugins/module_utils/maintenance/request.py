@@ -12,12 +12,12 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from ..converge.accepted_input import remember_dropped
-from ..converge.options import Limit
 from ..converge.result import error_result
 from ..converge.session import open_host
 from ..engine import host as machine
 from ..engine import lease
 from ..engine.cached_host import CachedHost
+from ..engine.codes import Limit
 from ..engine.host import Host
 from ..engine.lock import host_lock
 from ..engine.predicted_host import PredictedHost

@@ -12,12 +12,12 @@ from ..converge.accepted_input import is_refused
 from ..converge.applied import plan_applied, reconcile_applied
 from ..converge.node_spec.desired import accepted_config
 from ..converge.node_spec.gate import verify_spec
-from ..converge.options import Limit, Origin
+from ..converge.options import Origin
 from ..converge.result import render_unit
 from ..converge.session import condition_journal, open_host
 from ..converge.summary import message_of
 from ..engine.cached_host import CachedHost
-from ..engine.codes import DISRUPTIONS, Disruption
+from ..engine.codes import DISRUPTIONS, Disruption, Limit
 from ..engine.host import Host
 from ..engine.outcome import Outcome
 from ..engine.state_files import StateFiles

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 from typing import Any, NamedTuple, NoReturn
 
-from ...engine.asked import INVENTORY, NAMED, SPEC, TASK, Asked
+from ...engine.asked import Asked
 from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome, Pending
@@ -20,6 +20,7 @@ from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...engine.state_format import STATE, StateFile
 from ...engine.unit_names import GPU_SHARING
+from ...engine.writer_kinds import INVENTORY, NAMED, SPEC, TASK
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed, join_texts
 from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough

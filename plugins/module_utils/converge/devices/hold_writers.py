@@ -13,9 +13,10 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, NamedTuple
 
-from ...engine.asked import INVENTORY, SPEC, Asked, KeptHolds, Writer, to_kept
+from ...engine.asked import Asked, KeptHolds, to_kept
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
+from ...engine.writer_kinds import INVENTORY, SPEC, Writer
 from ...errors import Refused
 from ...formats.text import join_first
 from ...holds.assignment import ALLOCATION, FIELDS, Assignment, check, passthrough_name

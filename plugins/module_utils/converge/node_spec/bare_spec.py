@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from ...engine.asked import SECTIONS
 from ...engine.codes import ONLY_ACKNOWLEDGED
 from ...engine.state_files import StateFiles
+from ...engine.writer_kinds import SECTIONS
 from ..options import HoldsOptions
 from ..policy import Policy
 from ..summary import PROGRESSING

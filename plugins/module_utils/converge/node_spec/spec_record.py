@@ -11,8 +11,9 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from ...engine.asked import INVENTORY, SPEC, Asked, SpecEntry
+from ...engine.asked import Asked, SpecEntry
 from ...engine.state_files import StateFiles
+from ...engine.writer_kinds import INVENTORY, SPEC
 from ...errors import StaleGeneration
 from ..accepted_input import remember, remember_spec, with_holds, with_writers
 from ..options import HoldsOptions, SectionOptions

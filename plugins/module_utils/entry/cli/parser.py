@@ -11,7 +11,7 @@ from contextlib import nullcontext
 from typing import Any, NoReturn, get_args
 
 from ...converge.exit_status import CONVERGED, FAILED, USAGE, UsageError, status_of
-from ...converge.options import Limit
+from ...engine.codes import Limit
 from ...engine.running_step import following, read_running_step
 from ...errors import BcdError
 from ...installation import REQUEST, VERSION

@@ -21,11 +21,12 @@ from ...converge.order import EMPTY_CONTEXT, reconcile_unit
 from ...converge.policy import Policy, includes
 from ...converge.result import render_unit
 from ...converge.summary import UnitRequest
-from ...engine.asked import INVENTORY, NAMED, TASKS, Asked, decode_section
+from ...engine.asked import Asked, decode_section
 from ...engine.host import Host
 from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import CONTAINER_TOOLKIT, FABRIC_MANAGER, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
+from ...engine.writer_kinds import INVENTORY, NAMED, TASKS
 from ...errors import Refused, StepFailed
 from ...nvidia.driver import OPEN, Loaded, library_version, loaded_driver
 from ...nvidia.packages.kernel_lock import read_packages

@@ -9,10 +9,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from typing import Any, NamedTuple
 
-from ...engine.asked import SPEC, TASKS
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...engine.unit_names import NVIDIA_DRIVER
+from ...engine.writer_kinds import SPEC, TASKS
 from ...errors import StepFailed
 from ...nvidia.packages.kernel_lock import is_prebuilt
 from ...system.maintenance.early_kernel import FILE as EARLY_KERNEL

@@ -19,9 +19,9 @@ from ...converge import summary
 from ...converge.summary import describe_agent_action, describe_releases, with_removal
 from ...converge.writers import describe_others
 from ...engine import unit_names
-from ...engine.asked import FLEET, INVENTORY, SPEC
 from ...engine.results import UnitResult
 from ...engine.state_format import is_unix_time
+from ...engine.writer_kinds import FLEET, INVENTORY, SPEC
 from ...formats.text import counted, join_first, printable_line
 from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import mig_atom

@@ -22,12 +22,12 @@ from ...converge.success import describe_unmet
 from ...engine import host as machine
 from ...engine.host import Host
 from ...engine.lease import read_lease
+from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
 from ...errors import BcdError, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
-from ...units import registry
 from .boot_check import boot_conditions, postpone_reboot
 from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
 from .in_the_way import with_work_in_the_way
@@ -53,7 +53,7 @@ def run_section(
     if options.target == "image":
         from .image import image_section_result
 
-        return image_section_result(options, catalog or registry.unit, check_mode, plans)
+        return image_section_result(options, catalog or _all_units, check_mode, plans)
     predicted = plans or check_mode
     unmet = ""
     try:
@@ -80,6 +80,12 @@ def run_section(
             declined=isinstance(error, Refused) and section_policy(options).needs_control_plane
         )
     return _publish(finished, options, host, check_mode, plans, unmet)
+
+
+def _all_units(name: str) -> Unit:
+    from ...units import registry  # a unit's own module brings its unit
+
+    return registry.unit(name)
 
 
 def _predict_releases(allocations: Sequence[str], host: Host, records: StateFiles) -> None:
@@ -123,7 +129,7 @@ def converge_section(
 ) -> SectionRun:
     """Reconcile the section on an open host, with Slurm, the holds and a rollout. A unit's module has a `policy`."""
     policy = policy or section_policy(options)
-    units = with_slurm(catalog or registry.unit)
+    units = with_slurm(catalog or _all_units)
     try:
         refuse_unbooted_image(host)
         if policy.defers_to_spec and may_have_control_plane(policy, records):

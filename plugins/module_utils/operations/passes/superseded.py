@@ -9,10 +9,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from ...converge.node_spec.desired import accepted_config, signed_units
-from ...engine.asked import SECTIONS
 from ...engine.host import Host
 from ...engine.spec_defaults import with_spec_defaults
 from ...engine.state_files import StateFiles
+from ...engine.writer_kinds import SECTIONS
 from ...errors import NotKnownYet
 
 

@@ -89,7 +89,7 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
     for name in in_order(records.applied().keys() & before):
         baseline = before[name]
         planned = plan_applied([name], host)[name]  # only now, because restoring one unit may undo the next
-        if not records.asked().is_enforced(name) and not _has_new_drift(planned, baseline):
+        if _is_left_dropped(planned, baseline, records):
             continue
         if not (_needs_restoring(planned, baseline) or _is_half_made(planned, host)):
             if _has_broken(planned, baseline):
@@ -108,7 +108,13 @@ def _restore_units(host: Host, records: StateFiles, units: Collection[str], limi
             unconverged.append(outcome)
     if K8S_JOIN in units:  # which is never applied unasked
         lost += _find_broken(host, [K8S_JOIN])
+    return _report(applied, lost, unconverged, host, records)
 
+
+def _report(
+    applied: list[Outcome], lost: list[Outcome], unconverged: list[Outcome], host: Host, records: StateFiles
+) -> dict[str, Any]:
+    """Bring the holds and the journal up to date with the applied units, and return the restore's result."""
     warnings = refresh_holds(applied, host, records)
     if applied and (journal := condition_journal(host, records)):
         warnings += journal.observe_units(applied, is_whole=False, boot=None)
@@ -147,6 +153,10 @@ def _earlier_unit_baselines(host: Host, units: Collection[str]) -> dict[str, Uni
     # A converge between a failed run and this one may have brought new settings, which a restore must not begin.
     current = {name: baseline for name, baseline in before.items() if baseline["waits"] or name not in waiting}
     return {name: current.get(name, UNKNOWN) for name in names}
+
+
+def _is_left_dropped(planned: Outcome, before: UnitBaseline, records: StateFiles) -> bool:
+    return not records.asked().is_enforced(planned.unit) and not _has_new_drift(planned, before)
 
 
 def _has_new_drift(planned: Outcome, before: UnitBaseline) -> bool:

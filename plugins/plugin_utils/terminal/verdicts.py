@@ -44,7 +44,12 @@ def _describe_lacking_units(status: Mapping[str, Any], host: Variables) -> list[
         return []
     if not section:
         return []
-    own_labels = () if is_spec else _labels_of(writer)
+    return _describe_unlisted(status, listed, () if is_spec else _labels_of(writer), host)
+
+
+def _describe_unlisted(
+    status: Mapping[str, Any], listed: set[str], own_labels: tuple[str, ...], host: Variables
+) -> list[str]:
     entries = [entry for entry in status.get("writers") or () if entry["unit"] not in (*listed, HOLDS)]
     others = [entry for entry in entries if entry["writer"] not in own_labels]
     of_others = {entry["unit"] for entry in others}  # the report names them

@@ -105,6 +105,11 @@ def _accepted_sections(host: Host) -> Sections:
             None if holds.assignments is None else holds,
             why,
         )
+    return _signed_sections(memory, section, holds, records)
+
+
+def _signed_sections(memory: Any, section: SectionOptions, holds: HoldsOptions, records: StateFiles) -> Sections:
+    """Return the sections of the signed specs that the host has kept, with the remembered options."""
     if memory.envelope is None:
         return Sections(None, None, "This host requires a signed spec and has not accepted one yet.")
 

@@ -101,9 +101,8 @@ def _restore_section(
                 units.setdefault(MIG_LAYOUT, _added_layout(current[MIG_LAYOUT], record, host))
             if CONTAINER_TOOLKIT in current and host.exists(CDI_STAMP):  # its CDI spec must follow the driver back
                 units.setdefault(CONTAINER_TOOLKIT, _added_toolkit(current[CONTAINER_TOOLKIT]))
-    for unit in current:
-        if includes(_other_writers(unit, host), records.asked().writers.get(unit, ())):  # also if added since
-            units.setdefault(unit, current[unit])
+    for unit in _units_of_others(host, records):  # also if added since
+        units.setdefault(unit, current[unit])
     if not remove_units:
         # Changing the driver back stops MPS, and its service would bring it back at the next boot.
         leaving = {GPU_SHARING} if changes_driver(record, host) or GPU_SHARING not in current else set()
@@ -111,6 +110,12 @@ def _restore_section(
             records.need_reboot(added, "")
             records.end_waiting(added)
             records.apply(added, None)
+    return _accept_earlier(earlier, units, records)
+
+
+def _accept_earlier(earlier: Asked, units: dict[str, Any], records: StateFiles) -> dict[str, Any]:
+    """Save these units with their earlier writers, and return those that the rollback applies."""
+    current = records.accepted_units()
     writers = {**records.asked().writers, **earlier.writers}
     dropped = {
         **{unit: own for unit, own in records.asked().dropped.items() if unit not in earlier.writers},
@@ -137,6 +142,11 @@ def _other_writers(unit: str, host: Host) -> tuple[str, ...]:
     """Return the kinds of writer whose settings a rollback keeps. In a marked unit, a name may be the rollout's own."""
     mark = read_mark(host)
     return TASKS if mark is None or unit in mark.units else (*TASKS, NAMED)
+
+
+def _units_of_others(host: Host, records: StateFiles) -> list[str]:
+    writers = records.asked().writers
+    return [unit for unit in records.accepted_units() if includes(_other_writers(unit, host), writers.get(unit, ()))]
 
 
 def _earlier_section(record: Record, host: Host, records: StateFiles) -> Asked:

@@ -54,3 +54,10 @@ def test_only_the_policy_reads_the_options_that_say_what_a_run_removes() -> None
 
 def test_one_file_changes_the_accepted_input() -> None:
     assert files_with(r"\.save_asked\(") == ["module_utils/converge/accepted_input.py"]
+
+
+def test_one_file_reads_the_processes_and_their_cgroups() -> None:
+    scans = files_with(r"""(names|listdir|scandir|glob)\(f?["']/proc/?["'*]""")
+    assert scans == ["module_utils/system/builder.py", "module_utils/system/processes.py"]  # is /proc mounted?
+    fields = files_with(r"""["']/proc/[^"'\s]+/(cgroup|cmdline|comm|exe|io|stat|status)["']""")
+    assert fields == ["module_utils/entry/capture/rules.py", "module_utils/system/processes.py"]  # what a capture keeps

@@ -14,6 +14,7 @@ from typing import Any
 from ..converge.result import error_result
 from ..engine.host import Host
 from ..errors import BcdError, StepFailed
+from ..system.processes import read_command
 from ..system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, enabled_query, property_query
 from ..system.systemd.probe import needs_reload
 from ..system.systemd.steps import RELOAD, control, without_systemd
@@ -64,7 +65,7 @@ def _loaded_options(host: Host, name: str) -> set[str] | None:
 def _runs_outdated(host: Host, name: str) -> bool:
     """Return whether a service runs with other options than systemd has, as after an interrupted run and a reload."""
     loaded = _loaded_options(host, name)
-    running = _options(host.read(f"/proc/{_property(host, name, 'MainPID')}/cmdline")) if loaded else set()
+    running = _options(read_command(host, _property(host, name, "MainPID"))) if loaded else set()
     return bool(running) and running != loaded
 
 

@@ -17,6 +17,7 @@ from ..nvidia.gpu import field_value
 from ..nvidia.smi.client import MODES, query_shared
 from ..nvidia.smi.per_gpu import query_gpu_rows
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE
+from ..system.processes import find_named
 from ..system.systemd.probe import has_unit, is_active
 from .assessment import is_offered
 
@@ -68,5 +69,4 @@ def _fabric_fault(host: Host) -> str:
 
 def _runs_fabric_manager(host: Host) -> bool:
     """A driver container or the site's own service may have started it. The kernel keeps 15 characters of a name."""
-    names = (host.read(f"/proc/{pid}/comm") or "" for pid in host.names("/proc") if pid.isdecimal())
-    return any(name.startswith(FABRIC_MANAGER_PROGRAM[:15]) for name in names)
+    return any(find_named(host, FABRIC_MANAGER_PROGRAM[:15]))

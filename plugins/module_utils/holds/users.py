@@ -17,8 +17,8 @@ from ..errors import Unreadable
 from ..formats.text import join_first
 from ..nvidia.containers import find_containers
 from ..nvidia.gpu import is_slot
-from ..nvidia.gpu_users import program_name
 from ..system import docker
+from ..system.processes import program_name
 from ..tenants.account import read_tenants
 from ..tenants.container_names import ContainerNames
 from ..tenants.gpu_requests import HOLD_VARIABLE

@@ -22,7 +22,7 @@ from ..nvidia.clients import Role, programs_of
 from ..nvidia.console_cards import console_cards
 from ..nvidia.driver import driver_gpus
 from ..nvidia.fabric import fabric_states
-from ..nvidia.gpu_users import device_holders, program_name
+from ..nvidia.gpu_users import device_holders
 from ..nvidia.pods import has_dra_driver
 from ..nvidia.smi.client import listed_gpus
 from ..nvidia.smi.per_gpu import query_gpu_rows
@@ -36,6 +36,7 @@ from ..system.kubernetes.probe import read_cluster
 from ..system.maintenance.abilities import Abilities
 from ..system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ..system.maintenance.unverified import saved_baseline
+from ..system.processes import Cgroup, list_pids, program_name, read_cgroup
 from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.model import ADMIN_UNIT_DIR
 from ..tenants.pods import OWN_PLUGIN
@@ -45,7 +46,6 @@ from .usable import read_healthy_devices
 GPU_RESOURCE = re.compile(r"gpu|nvidia|\bmig\b", re.IGNORECASE)
 UUID = re.compile(r"(?:GPU|MIG)-[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 GRES = re.compile(r"(?:^|,)(gpu(?::[^:,(]+)*):(\d+)(?=[(,]|$)")
-SERVICE_CGROUP = re.compile(r":/system\.slice/(?:[^/\n]+\.slice/)*([^/\n]+\.service)(?:/|$)", re.MULTILINE)
 DISPLAY_SERVERS = frozenset(("Xorg", "X", "Xwayland", "gnome-shell", "kwin_wayland", "weston"))
 DISPLAY_MANAGERS = frozenset(f"{name}.service" for name in ("gdm", "gdm3", "lightdm", "sddm"))
 STARTS_AT_BOOT = ("always", "unless-stopped")
@@ -191,30 +191,30 @@ def _with_slurm(host: Host, found: Abilities) -> Abilities:
 def _with_clients(host: Host, found: Abilities) -> Abilities:
     if not found.gpus:
         return found
-    cgroups = {int(pid): host.read(f"/proc/{pid}/cgroup") or "" for pid in host.names("/proc") if pid.isdecimal()}
+    cgroups = {pid: read_cgroup(host, pid) for pid in list_pids(host)}
     enabled = _enabled_services(host)
     has_display_manager = host.link(f"{ADMIN_UNIT_DIR}/display-manager.service") or enabled & DISPLAY_MANAGERS
     containers = {
-        container.id: container.name
+        container.id[:12]: container.name
         for container in read_containers(host)
         if container.restart_policy in STARTS_AT_BOOT
     }
 
-    def owners(cgroup: str) -> set[str]:
-        services = {f"service {name}" for name in SERVICE_CGROUP.findall(cgroup) if name in enabled}
-        return services | {f"container {name}" for identifier, name in containers.items() if identifier in cgroup}
+    def owners(cgroup: Cgroup) -> set[str]:
+        services = {f"service {cgroup.service}"} if cgroup.service in enabled else set()
+        return services | ({f"container {containers[cgroup.container]}"} if cgroup.container in containers else set())
 
     clients = set()
     for pid, program in set().union(*device_holders(host).values()):
-        cgroup = cgroups.get(pid, "")
+        cgroup = cgroups.get(pid, Cgroup())
         if program in DISPLAY_SERVERS and has_display_manager:
             clients.add("display")
-        elif "kubepods" not in cgroup:
+        elif not cgroup.pod:
             clients.update(owners(cgroup))
         elif program in LASTING_PROGRAMS:
             clients.add(f"pod of {program}")
     running = clients.union(*map(owners, set(cgroups.values())))
-    running.update(f"pod of {program_name(host, str(pid))}" for pid, cgroup in cgroups.items() if "kubepods" in cgroup)
+    running.update(f"pod of {program_name(host, pid)}" for pid, cgroup in cgroups.items() if cgroup.pod)
     return found._replace(clients=sorted(clients), running=sorted(running))
 
 

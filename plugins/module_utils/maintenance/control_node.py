@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -15,6 +14,7 @@ from ..system.kubernetes import cordon
 from ..system.kubernetes.layouts import SNAP_DATA
 from ..system.maintenance.pool_notes import KUBERNETES, SLURM
 from ..system.maintenance.unverified import read_unverified
+from ..system.processes import list_pids, read_cgroup, read_name
 from ..system.slurm.probe import is_controller_down, is_named_controller
 from ..system.systemd.probe import is_enabled_by_link
 
@@ -29,7 +29,6 @@ ROLE_LABELS = {
     "node.k0sproject.io/role",
     "node.kubernetes.io/microk8s-controlplane",
 }
-POD_OR_LOGIN = re.compile(r"kubepods|/user-[1-9]")  # a drain moves a pod, and any user can choose a program's name
 
 
 class ControlService(NamedTuple):
@@ -110,14 +109,20 @@ def _is_control_plane(host: Host) -> bool:
 
 def _running_programs(host: Host) -> set[str]:
     programs = set()
-    for pid in filter(str.isdecimal, host.names("/proc")):
-        name = (host.read(f"/proc/{pid}/comm") or "").strip().removesuffix("-wlm")
-        is_slurmctld = name == SLURMCTLD and not POD_OR_LOGIN.search(host.read(f"/proc/{pid}/cgroup") or "")
+    for pid in list_pids(host):
+        name = read_name(host, pid).removesuffix("-wlm")
+        is_slurmctld = name == SLURMCTLD and not _is_in_pod_or_login(host, pid)
         if is_slurmctld or (name in KUBERNETES_PROGRAMS and _has_host_network(host, pid)):
             programs.add(name)
     return programs
 
 
-def _has_host_network(host: Host, pid: str) -> bool:
+def _is_in_pod_or_login(host: Host, pid: int) -> bool:
+    """A drain moves a pod, and any user can choose a program's name."""
+    cgroup = read_cgroup(host, pid)
+    return bool(cgroup.pod or cgroup.user)
+
+
+def _has_host_network(host: Host, pid: int) -> bool:
     """The control plane's programs have it. An application's etcd, which a drain moves away, has its pod's."""
     return host.link(f"/proc/{pid}/ns/net") == host.link("/proc/1/ns/net")

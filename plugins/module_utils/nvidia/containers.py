@@ -15,6 +15,7 @@ from typing import NamedTuple
 from ..engine.host import Host
 from ..errors import Unreadable
 from ..formats.mountinfo import parse_mountinfo
+from ..system.processes import list_pids
 
 NODE = re.compile(r"/dev/(nvidia(\d+|ctl|-uvm)|nvidia-caps/nvidia-cap\d+)")
 LIBRARY = re.compile(r".*/lib(cuda|nvidia-ml)\.so[.\d]*")
@@ -33,7 +34,7 @@ class Container(NamedTuple):
 def find_containers(host: Host) -> Iterator[Container]:
     """Yield the containers with a node or a library. Raises Unreadable if only root could tell."""
     members: dict[str | None, list[str]] = {}
-    for pid in sorted(filter(str.isdecimal, host.names("/proc")), key=int):
+    for pid in map(str, list_pids(host)):
         members.setdefault(host.link(f"/proc/{pid}/ns/mnt"), []).append(pid)
     others = [pids for namespace, pids in members.items() if namespace and pids[0] != "1"]
     of_host = _mounts(host, "1") if others else {}

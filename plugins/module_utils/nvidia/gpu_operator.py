@@ -13,6 +13,7 @@ from typing import NamedTuple
 from ..engine.host import Host
 from ..errors import Refused
 from ..system.kubernetes.kubelet import DEVICE_PLUGINS
+from ..system.processes import find_named
 
 VALIDATIONS = "/run/nvidia/validations"  # all of its pods mount this directory
 
@@ -59,8 +60,7 @@ def is_active(host: Host, operand: Operand) -> bool:
     """Return whether the Operator does the operand's job on this host."""
     if not (host.exists(VALIDATIONS) and any(map(host.exists, operand.files))):
         return False
-    names = (host.read(f"/proc/{pid}/comm") or "" for pid in host.names("/proc") if pid.isdecimal())
-    return not operand.program or any(name.strip() == operand.program for name in names)
+    return not operand.program or any(find_named(host, operand.program))
 
 
 def describe_conflict(operand: Operand, unit: str) -> str:

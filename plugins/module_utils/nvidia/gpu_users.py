@@ -6,17 +6,16 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from typing import NamedTuple
 
 from ..engine.host import Host
 from ..errors import StepFailed, Unreadable
 from ..formats.pci_address import normalize_pci_address
+from ..system.processes import DELETED_SUFFIX, list_pids, program_name
 from .driver import DRIVER, driver_gpus
 from .gpu import Gpu, ListedGpu, parent_gpu
 from .smi.client import ComputeApp, compute_apps, listed_gpus
 
-DELETED_SUFFIX = " (deleted)"  # the kernel appends this to the path of an unlinked file
 CAPABILITY = re.compile(r"^DeviceFileMinor:\s*(\d+)\s*$", re.MULTILINE)
 
 
@@ -33,17 +32,15 @@ def device_holders(host: Host, prefix: str | tuple[str, ...] = "/dev/nvidia") ->
     Raise Unreadable, or NotKnownYet in check mode, if this account cannot see the open files of other accounts.
     """
     by_node: dict[str, dict[int, Holder]] = {}
-    for pid in host.names("/proc"):
-        if not pid.isdecimal():
-            continue
+    for pid in list_pids(host):
         opened = _open_files(host, pid)
         # Reloading the driver deletes and recreates the nodes.
         for node in {path.removesuffix(DELETED_SUFFIX) for path in opened if path.startswith(prefix)}:
-            by_node.setdefault(node, {})[int(pid)] = Holder(int(pid), program_name(host, pid))
+            by_node.setdefault(node, {})[pid] = Holder(pid, program_name(host, pid))
     return {node: tuple(holders[pid] for pid in sorted(holders)) for node, holders in sorted(by_node.items())}
 
 
-def _open_files(host: Host, pid: str) -> frozenset[str]:
+def _open_files(host: Host, pid: int) -> frozenset[str]:
     try:
         return host.links_in(f"/proc/{pid}/fd")
     except Unreadable as error:
@@ -52,14 +49,6 @@ def _open_files(host: Host, pid: str) -> frozenset[str]:
         raise StepFailed(
             f"{error.message} To find the processes that use the GPUs, run as root on the host, not in a container."
         ) from None
-
-
-def program_name(host: Host, pid: str) -> str:
-    """Return a process's program name, or the kernel's 15-character name if the executable is not visible."""
-    with suppress(Unreadable):
-        if path := host.link(f"/proc/{pid}/exe"):
-            return path.removesuffix(DELETED_SUFFIX).rpartition("/")[2]
-    return (host.read(f"/proc/{pid}/comm") or "").strip() or "exited"
 
 
 def gpu_nodes(host: Host, gpus: tuple[Gpu, ...]) -> dict[str, tuple[str, ...]]:

@@ -18,6 +18,7 @@ from ..engine.observations import Answer
 from ..errors import StepFailed
 from ..formats.version import release_in
 from .container_runtime import CDI_SPEC_DIR, NVIDIA, WORKLOAD_LABEL
+from .processes import read_command
 from .systemd.probe import is_active
 
 CONFIG = "/etc/docker/daemon.json"
@@ -127,7 +128,7 @@ def daemon_option(host: Host, name: str, pid_file: str = PID_FILE) -> str | None
     pid = (host.read(pid_file) or "").strip()
     if not pid.isdecimal():
         return None
-    words = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
+    words = read_command(host, pid).split("\0")
     for word, following in zip(words, words[1:]):
         if word == name:
             return following

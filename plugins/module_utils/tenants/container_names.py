@@ -12,9 +12,8 @@ from functools import cached_property
 from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet
 from ..system import docker
+from ..system.processes import read_cgroup, read_command, read_status
 
-CONTAINER_ID = re.compile(r"\b([0-9a-f]{12})[0-9a-f]{52}\b")  # in the name of its cgroup
-USER_SLICE = re.compile(r"/user-([1-9]\d*)\.slice/")
 CONMON_NAME = re.compile(r"[^\0]*conmon\0.*?\0-n\0(\w[\w.-]*)\0")
 
 
@@ -30,13 +29,13 @@ class ContainerNames:
 
     def of_process(self, pid: str, program: str) -> str:
         """Return what follows the word "container", with the owner of a rootless one: "lab (jupyter) of user ana"."""
-        cgroup = self.host.read(f"/proc/{pid}/cgroup") or ""
+        cgroup = read_cgroup(self.host, pid)
         name = self._podman_name(pid)
-        if not name and (found := CONTAINER_ID.search(cgroup)):
-            name = self.of_docker(found[1])
+        if not name and cgroup.container:
+            name = self.of_docker(cgroup.container)
         text = f"{name or f'of process {pid}'} ({program})"
-        if user := USER_SLICE.search(cgroup):
-            return f"{text} of user {self.account(user[1])}"
+        if cgroup.user:
+            return f"{text} of user {self.account(cgroup.user)}"
         return text
 
     @cached_property
@@ -48,8 +47,8 @@ class ContainerNames:
     def _podman_name(self, pid: str) -> str:
         """The parent of a container is conmon, which is told the name. So root need not open a user's files."""
         with suppress(BcdError, NotKnownYet):
-            parent = re.search(r"(?m)^PPid:\s*(\d+)", self.host.read(f"/proc/{pid}/status") or "")
-            if parent and (name := CONMON_NAME.match(self.host.read(f"/proc/{parent[1]}/cmdline") or "")):
+            parent = read_status(self.host, pid).get("PPid")
+            if parent and (name := CONMON_NAME.match(read_command(self.host, parent[0]))):
                 return name[1]
         return ""
 

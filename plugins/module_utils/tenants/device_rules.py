@@ -19,7 +19,7 @@ from ..engine.host import Host
 from ..formats.text import join_first
 from ..nvidia.cdi.probe import device_numbers
 from ..nvidia.containers import find_containers
-from ..nvidia.gpu_users import program_name
+from ..system.processes import program_name, read_cgroup
 from ..system.systemd.probe import TRANSIENT_DIR
 from .container_names import ContainerNames
 from .gpu_containers import workload_program
@@ -66,7 +66,7 @@ def _nodes_in_scopes(host: Host, scopes: set[str], with_monitors: bool) -> dict[
             continue
         nodes = [node.removeprefix("/dev/") for node in container.nodes if not node.startswith(CAPABILITY_NODES)]
         for pid in container.pids:
-            cgroups = re.split(r"[/\n]", host.read(f"/proc/{pid}/cgroup") or "")
+            cgroups = read_cgroup(host, pid).units
             for pair in product(scopes.intersection(cgroups), nodes):
                 pairs.setdefault(pair, pid)
     return pairs

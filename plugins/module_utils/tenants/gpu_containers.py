@@ -13,11 +13,11 @@ from ..errors import BcdError, NotKnownYet
 from ..nvidia.clients import is_service_program
 from ..nvidia.containers import Container, find_containers
 from ..nvidia.driver import DRIVER
-from ..nvidia.gpu_users import program_name
 from ..system.kubernetes import probe as kubernetes
 from ..system.kubernetes.kubelet import find_kubelet
 from ..system.kubernetes.node import Pod
-from .container_names import CONTAINER_ID, ContainerNames
+from ..system.processes import program_name, read_cgroup
+from .container_names import ContainerNames
 from .model import Kind, Tenant
 from .survey import Survey
 
@@ -47,8 +47,7 @@ def _tenant(survey: Survey, container: Container, names: ContainerNames) -> Tena
     program = "" if devices == () else workload_program(host, container)
     if not program:
         return None
-    found = CONTAINER_ID.search(host.read(f"/proc/{pid}/cgroup") or "")
-    short_id = found[1] if found else ""
+    short_id = read_cgroup(host, pid).container
     return Tenant(
         Kind.GPU_CONTAINER,
         f"{short_id or f'of process {pid}'} ({program})",

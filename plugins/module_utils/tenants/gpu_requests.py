@@ -16,8 +16,8 @@ from ..engine.host import Host
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia import gpu_operator
 from ..nvidia.containers import find_containers
-from ..nvidia.gpu_users import program_name
 from ..system import docker
+from ..system.processes import program_name, read_cgroup, read_status
 from ..system.systemd.model import ADMIN_UNIT_DIR
 from .account import read_tenants
 from .container_names import ContainerNames
@@ -30,7 +30,7 @@ VARIABLES = (docker.VISIBLE_DEVICES, HOLD_VARIABLE, PLUGIN_STRATEGY)  # all that
 DOCKER_COMMAND = r"(?m)^ExecStart=.*\bdocker\b(?:.*\\\n)*.*"
 GPUS_OPTION = re.compile(rf"{DOCKER_COMMAND}--(?:gpus\b|runtime[= ]nvidia)")
 RUNTIME_OPTION = re.compile(rf"{DOCKER_COMMAND}--runtime[= ]nvidia")
-BOUNDING_SET = re.compile(r"^CapBnd:\s*([0-9a-f]+)$", re.MULTILINE)
+
 CAP_SYS_ADMIN = 1 << 21
 
 
@@ -78,7 +78,7 @@ def _other_containers(survey: Survey, known: tuple[docker.Container, ...], serve
     pods: dict[str, bool] = {}  # by UID: whether the variable still shows a request
     for container in find_containers(host):
         pid = container.pids[0]
-        cgroup = host.read(f"/proc/{pid}/cgroup") or ""
+        cgroup = read_cgroup(host, pid).text
         if not container.has_libraries or _is_privileged(host, pid) or any(other.id in cgroup for other in known):
             continue
         environment = _environment(host, pid)
@@ -115,5 +115,4 @@ def _environment(host: Host, pid: str) -> dict[str, str]:
 
 
 def _is_privileged(host: Host, pid: str) -> bool:
-    match = BOUNDING_SET.search(host.read(f"/proc/{pid}/status") or "")
-    return match is not None and bool(int(match[1], 16) & CAP_SYS_ADMIN)
+    return any(int(mask, 16) & CAP_SYS_ADMIN for mask in read_status(host, pid).get("CapBnd", ()))

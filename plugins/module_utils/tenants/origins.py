@@ -13,12 +13,11 @@ from ..engine.host import Host
 from ..errors import BcdError, NotKnownYet
 from ..system import docker
 from ..system.kubernetes.node import Pod
+from ..system.processes import Cgroup, read_cgroup
 from ..system.systemd.probe import is_enabled_by_link
-from .container_names import CONTAINER_ID
 from .gpu_containers import read_pods
 from .model import Tenant
 
-SERVICE = re.compile(r":/(?:[^/\n]+\.slice/)+([^/\n]+\.service)(?:/|$)", re.MULTILINE)
 # These run the programs of others, so nobody should be advised to stop them.
 LAUNCHERS = re.compile(
     r"(user|sshd?|crond?|atd|(serial-)?getty|slurmd|pbs|lsfd|condor|nomad|docker|containerd|kubelet|(k3s|rke2)[\w-]*)[@.]"
@@ -29,15 +28,14 @@ def with_service_named(host: Host, tenant: Tenant) -> Tenant:
     """Add a process's service to its description, because systemd would restart a process that was only killed."""
     if tenant.pid and not tenant.pod:
         with suppress(BcdError, NotKnownYet):
-            if service := _service_of(host.read(f"/proc/{tenant.pid}/cgroup") or ""):
+            if service := _service_of(read_cgroup(host, tenant.pid)):
                 description = tenant.description.replace(tenant.name, f"{tenant.name} of {service}", 1)
                 return tenant._replace(description=description)
     return tenant
 
 
-def _service_of(cgroup: str) -> str:
-    service = SERVICE.search(cgroup)
-    return service[1] if service and not LAUNCHERS.match(service[1]) else ""
+def _service_of(cgroup: Cgroup) -> str:
+    return "" if LAUNCHERS.match(cgroup.service) else cgroup.service
 
 
 class Origins:
@@ -59,11 +57,11 @@ class Origins:
             return tenant._replace(container="", is_permanent=bool(pod and pod.belongs_to_node))
         if tenant.container:
             return self._in_container(tenant, tenant.container)
-        cgroup = self.host.read(f"/proc/{tenant.pid}/cgroup") or ""
+        cgroup = read_cgroup(self.host, tenant.pid)
         if service := _service_of(cgroup):
             return tenant._replace(service=service, is_permanent=self._starts_at_boot(service))
-        if container := CONTAINER_ID.search(cgroup):
-            return self._in_container(tenant, container[1])
+        if cgroup.container:
+            return self._in_container(tenant, cgroup.container)
         return tenant
 
     def _starts_at_boot(self, service: str) -> bool:

@@ -22,6 +22,7 @@ from ..nvidia.mps import PIPE
 from ..nvidia.smi.client import IDENTITY_FIELDS, ComputeApp, compute_apps
 from ..nvidia.smi.per_gpu import each_gpu
 from ..system.maintenance.rollout_record import MID_CHANGE, read_record
+from ..system.processes import read_command
 from .activity import may_use_cuda, renders
 from .container_names import ContainerNames
 from .model import Kind, Tenant, ids_of, is_desktop, overlaps_any, unreadable
@@ -167,7 +168,7 @@ def containers(survey: Survey) -> Iterator[Tenant]:
     host = survey.host
     ids = []
     for pid in survey.with_program(r"containerd-shim.*"):
-        argv = (host.read(f"/proc/{pid}/cmdline") or "").split("\0")
+        argv = read_command(host, pid).split("\0")
         options = dict(zip(argv, argv[1:]))
         if options.get("-namespace", "").startswith("moby"):
             ids.append(options.get("-id", pid)[:12])

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from ..engine.host import Host
 from ..errors import Unreadable
 from ..formats.pci_address import normalize_pci_address
+from ..system.processes import Pid, list_pids, read_command, read_executable, read_stat, read_status
 
 # The system emulators. RHEL calls it qemu-kvm, and Debian and Proxmox also call it kvm.
 PROGRAM = re.compile(r"qemu-system-.+|qemu-kvm|kvm")
@@ -27,12 +28,10 @@ SHIFT = {"": 0, "K": 10, "M": 20, "G": 30, "T": 40, "P": 50, "E": 60}
 ANONYMOUS_HUGEPAGES = "huge pages"
 TRUE_VALUES = (True, "on", "true", "yes", "y")
 
-DELETED_SUFFIX = " (deleted)"  # appended to the path of a program that was upgraded while running
 BUS = "/sys/bus/pci/devices"
 GROUPS = "/sys/kernel/iommu_groups"
 VFIO_NODE = re.compile(r"/dev/vfio/(\d+|devices/(vfio\d+))")
 ADDRESS = re.compile(r"[0-9a-f]{4,}:[0-9a-f]{2}:[0-9a-f]{2}\.[0-7]", re.IGNORECASE)
-RSS = re.compile(r"^VmRSS:\s+(\d+) kB", re.MULTILINE)
 
 
 class Domain(NamedTuple):
@@ -183,50 +182,40 @@ def running_domains(host: Host) -> tuple[Domain, ...]:
     If the command line does not give its memory, use the resident size, but at least QEMU's default.
     """
     running = []
-    for pid in host.names("/proc"):
-        if pid.isdecimal() and is_qemu(_program_name(host, pid)):
-            line = (host.read(f"/proc/{pid}/cmdline") or "").rstrip("\0")
+    for pid in list_pids(host):
+        if is_qemu(_program_name(host, pid)):
+            line = read_command(host, pid).rstrip("\0")
             vm = parse_command_line(tuple(line.split("\0"))) if line else None  # empty once the process has exited
-            started = _start_time(host, pid)
-            if vm is not None and started is not None:
-                running.append(_domain(host, pid, vm, started))
+            stat = read_stat(host, pid)
+            if vm is not None and stat.state:
+                running.append(_domain(host, pid, vm, stat.started))
     return tuple(running)
 
 
-def _domain(host: Host, pid: str, vm: Machine, started: int) -> Domain:
+def _domain(host: Host, pid: int, vm: Machine, started: int) -> Domain:
     memory = vm.memory
     if memory is None:
-        resident = RSS.search(host.read(f"/proc/{pid}/status") or "")
-        memory = max(DEFAULT_MEMORY, 1024 * int(resident.group(1)) if resident else 0)
+        resident = read_status(host, pid).get("VmRSS") or ["0"]
+        memory = max(DEFAULT_MEMORY, 1024 * int(resident[0]))
     return Domain(
         names=vm.names or (f"process {pid}",),
         started=started,
         memory_bytes=memory,
         hugepages=_is_all_hugepages(host, vm.backing),
         pci=vfio_addresses(host, pid, vm.host, vm.sysfs),
-        pid=int(pid),
+        pid=pid,
     )
 
 
-def _program_name(host: Host, pid: str) -> str:
+def _program_name(host: Host, pid: int) -> str:
     """Return a process's program name, or "" for a kernel thread or an exited process.
 
     Fall back to argv[0] where even root cannot see the executable, as in a container.
     """
     try:
-        path = host.link(f"/proc/{pid}/exe") or ""
+        return read_executable(host, pid)
     except Unreadable:
-        path = (host.read(f"/proc/{pid}/cmdline") or "").split("\0", maxsplit=1)[0]
-    return path.removesuffix(DELETED_SUFFIX).rpartition("/")[2]
-
-
-def _start_time(host: Host, pid: str) -> int | None:
-    """Return a process's start time in clock ticks since boot (field 22 of stat), or None if it has exited.
-
-    The second field is the name in parentheses, which can contain any character.
-    """
-    fields = (host.read(f"/proc/{pid}/stat") or "").rpartition(")")[2].split()
-    return int(fields[19]) if len(fields) > 19 and fields[19].isdecimal() else None
+        return read_command(host, pid).partition("\0")[0].rpartition("/")[2]
 
 
 def _is_all_hugepages(host: Host, places: tuple[str, ...]) -> bool:
@@ -239,7 +228,7 @@ def _is_all_hugepages(host: Host, places: tuple[str, ...]) -> bool:
     return all(f"{file}/".startswith(huge) for file in files)
 
 
-def vfio_addresses(host: Host, pid: str, named: tuple[str, ...] = (), sysfs: tuple[str, ...] = ()) -> tuple[str, ...]:
+def vfio_addresses(host: Host, pid: Pid, named: tuple[str, ...] = (), sysfs: tuple[str, ...] = ()) -> tuple[str, ...]:
     """Return the addresses of the VFIO devices that a process has open, or that its command line names.
 
     A virtual function or vGPU yields its physical device.

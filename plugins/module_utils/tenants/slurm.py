@@ -34,7 +34,7 @@ REMOVE = (
     "Gres=, restart slurmctld, restart slurmd, and resume the node"
 )
 # With cgroup v2, with v1, and without a cgroup plugin
-JOB_CGROUP = re.compile(r"slurmstepd\.scope/|/slurm[^/\n]*/uid_\d+/job_\d+|/slurmd\.service")
+
 GPU_FILES = re.compile(r"/dev/nvidia[^/]*(?:,/dev/nvidia(?:[^/]|-caps/)*)*")
 
 
@@ -57,11 +57,6 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
         yield from _site_jobs(survey)
     elif survey.action in TAKE_FOR_GOOD and is_enabled(host, SERVICE) and _gres_conf(host):
         yield from _site_reservation(survey, _listed_gpus(survey, _gres_conf(host), ""))
-
-
-def is_started_by_slurm(host: Host, pid: int) -> bool:
-    """Return whether the process runs, or ran, in one of Slurm's jobs."""
-    return bool(JOB_CGROUP.search(host.read(f"/proc/{pid}/cgroup") or ""))
 
 
 def _jobs_on_reservation(host: Host, reserved: Tenant) -> Iterator[Tenant]:

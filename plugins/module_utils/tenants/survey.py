@@ -18,9 +18,10 @@ from ..engine.state_format import UNVERIFIED_RECORD
 from ..errors import BcdError
 from ..nvidia.driver import DRIVER, DriverGpu, driver_gpus
 from ..nvidia.gpu import mig_atom
-from ..nvidia.gpu_users import Holder, device_holders, mig_nodes, program_name
+from ..nvidia.gpu_users import Holder, device_holders, mig_nodes
 from ..nvidia.mig.probe import Tables, device_uuids
 from ..nvidia.smi.client import listed_gpus
+from ..system.processes import list_pids, program_name, read_cgroup
 from .model import Kind
 from .table import Action
 from .waivers import Waivers, read_waivers
@@ -29,9 +30,6 @@ GPU_NODE = re.compile(r"/dev/nvidia\d+")
 UVM_NODE = "/dev/nvidia-uvm"  # every CUDA process opens this, and an MPS client may open nothing else
 CAPABILITY_NODES = "/dev/nvidia-caps/"
 VFIO_NODES = "/dev/vfio/"
-# A pod's cgroup: "pod<uid>", or "kubepods-burstable-pod<uid with _>.slice" under the systemd driver.
-POD_CGROUP = re.compile(r"/(?:[^/]*-)?pod([0-9a-f][0-9a-f_-]*)(?:\.slice)?(?:/|$)", re.MULTILINE)
-UNNAMED_POD = "(unnamed)"
 
 
 class Opener(NamedTuple):
@@ -126,11 +124,7 @@ class Survey:
 
     def pod_of(self, pid: int) -> str:
         """Return the UID of the pod that a process runs in, or "" if it runs in none."""
-        cgroup = self.host.read(f"/proc/{pid}/cgroup") or ""
-        if "kubepods" not in cgroup:
-            return ""
-        match = POD_CGROUP.search(cgroup)
-        return match[1].replace("_", "-") if match else UNNAMED_POD
+        return read_cgroup(self.host, pid).pod
 
     def place(self, device: str) -> str:
         """Return the atom id for a MIG UUID, or else its GPU. One that nvidia-smi does not list stays as it is."""
@@ -158,4 +152,4 @@ class Survey:
 
     @cached_property
     def _programs(self) -> dict[str, str]:
-        return {pid: program_name(self.host, pid) for pid in filter(str.isdecimal, self.host.names("/proc"))}
+        return {str(pid): program_name(self.host, pid) for pid in list_pids(self.host)}

@@ -8,7 +8,6 @@ There is no daemon-reload, which could cut containers off from their GPUs: syste
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from functools import partial
 
@@ -19,6 +18,7 @@ from ...engine.state_format import STATE
 from ...engine.step import Step, remove, run
 from ...errors import Refused, StepFailed
 from ...installation import CONFIG, GROUP
+from ...system.processes import list_pids, read_identity
 from ...system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR
 from ...system.systemd.steps import control
 from . import files
@@ -111,5 +111,4 @@ def _entries(host: Host, path: str) -> dict[str, list[str]]:
 
 
 def _has_processes(host: Host, uid: str) -> bool:
-    statuses = (host.read(f"/proc/{pid}/status") or "" for pid in host.names("/proc") if pid.isdigit())
-    return any(re.search(rf"^Uid:\s+{re.escape(uid)}\s", status, re.MULTILINE) for status in statuses)
+    return any(uid in read_identity(host, pid).uids[:1] for pid in list_pids(host))

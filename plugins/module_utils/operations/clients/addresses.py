@@ -15,8 +15,9 @@ from ...engine.step import run
 from ...errors import BcdError
 from ...system.docker import Container
 from ...system.maintenance.paused import CONTAINER, Address, Client, Entry, Proxy, read_pause
+from ...system.processes import read_command, read_stat
 from .containers import members_of, running_containers
-from .model import Process, read_processes, read_status
+from .model import Process, read_processes
 
 # At SIGHUP, these keep their connections, and their old configuration if the new one is invalid.
 MASTER = re.compile(r"nginx: master process|([^\0]*/)?haproxy\0(.*\0)?-W")
@@ -51,7 +52,7 @@ def read_addresses(host: Host, clients: Sequence[Client]) -> set[Address]:
 def _masters(host: Host, container: Container, processes: Sequence[Process]) -> list[Process]:
     """Return the master processes of the container's proxies, unless it belongs to a scheduler."""
     members = [] if container.scheduler else members_of(container, processes)
-    proxies = {it.pid: it for it in members if MASTER.match(host.read(f"/proc/{it.pid}/cmdline") or "")}
+    proxies = {it.pid: it for it in members if MASTER.match(read_command(host, it.pid))}
     return [proxy for proxy in proxies.values() if proxy.parent not in proxies]
 
 
@@ -101,7 +102,7 @@ class Proxies:
         processes = read_processes(host)
         for container in running:
             pids = [pid for address, pid in moved.items() if address.network in container.addresses]
-            latest = max((read_status(host, f"/proc/{pid}").started for pid in pids), default=0)
+            latest = max((read_stat(host, pid).started for pid in pids), default=0)
             for proxy in _masters(host, container, processes):
                 if proxy.started < latest:
                     self._host.apply(run(("kill", "-HUP", str(proxy.pid)), f"Reload container {container.name}"))

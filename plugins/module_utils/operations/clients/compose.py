@@ -15,6 +15,7 @@ from ...system import podman
 from ...system.docker import Container, read_containers
 from ...system.maintenance.paused import CONTAINER, Pause
 from ...system.maintenance.unverified import read_unverified
+from ...system.processes import list_pids, read_command
 
 UP = re.compile(r"(^|/)docker[-\0]compose\0(.*\0)?up\0")
 DETACHED = re.compile(r"\0(-d|--detach|--wait)\0")
@@ -25,13 +26,9 @@ CREATE_SECONDS = 90  # for a boot to create the containers that `compose down` h
 START_SECONDS = 900
 
 
-def _command(host: Host, pid: int | str) -> str:
-    return host.read(f"/proc/{pid}/cmdline") or ""
-
-
-def _attached_project(host: Host, pid: int | str) -> list[Container]:
+def _attached_project(host: Host, pid: int) -> list[Container]:
     """Return the containers of a `compose up` that stays in the foreground."""
-    command = _command(host, pid)
+    command = read_command(host, pid)
     if not UP.search(command) or DETACHED.search(command):
         return []
     file = FILE.search(command)
@@ -48,13 +45,13 @@ def ending_with(host: Host, pid: int) -> list[str]:
     """Return the names of the process's containers, if the pause of those with GPUs would end it."""
     running = [container for container in _attached_project(host, pid) if container.is_running]
     has_gpu = [bool(container.devices or container.uses_variable) for container in running]
-    ends = all(has_gpu) or (any(has_gpu) and ABORTS.search(_command(host, pid)))
+    ends = all(has_gpu) or (any(has_gpu) and ABORTS.search(read_command(host, pid)))
     return [container.name for container in running] if ends else []
 
 
 def outlasts_one(host: Host, pid: int) -> bool:
     """Return whether this is a `compose up` that goes on while any of its containers does."""
-    command = _command(host, pid)
+    command = read_command(host, pid)
     return bool(UP.search(command)) and not ABORTS.search(command)
 
 
@@ -74,8 +71,8 @@ def await_start(host: Host, pause: Pause) -> None:
 def _is_starting(host: Host, paused: set[str]) -> bool:
     record = read_unverified(host)
     ran = record["baseline"]["workloads"]["containers"] if record and "workloads" in record.get("baseline", ()) else {}
-    for pid in filter(str.isdecimal, host.names("/proc")):
-        command = _command(host, pid)
+    for pid in list_pids(host):
+        command = read_command(host, pid)
         if UP.search(command) and DETACHED.search(command):
             return True
         attached = _attached_project(host, pid)
@@ -97,4 +94,4 @@ def _has_run_in_this_boot(host: Host, container: Container) -> bool:
 
 def is_up_running(host: Host) -> bool:
     """Return whether any `compose up` runs, which may yet start a container."""
-    return any(UP.search(_command(host, pid)) for pid in host.names("/proc") if pid.isdecimal())
+    return any(UP.search(read_command(host, pid)) for pid in list_pids(host))

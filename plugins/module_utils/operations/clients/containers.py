@@ -20,6 +20,7 @@ from ...nvidia.smi.client import listed_gpus
 from ...system import podman
 from ...system.docker import SNAP, Container, is_healthy, read_containers
 from ...system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
+from ...system.processes import read_age, read_cgroup
 from ...system.systemd.probe import is_enabled
 from ...system.systemd.steps import control
 from .declarations import Declarations
@@ -33,7 +34,6 @@ from .model import (
     client_of,
     has_gpu,
     only_monitor,
-    read_age,
 )
 from .services import owning_services, run_by_services
 from .trees import ContainerTree
@@ -246,7 +246,7 @@ def _is_given_up(container: Container) -> bool:
 
 def _has_process(host: Host, container: Container) -> bool:
     """Until Docker has started, its files are those from before the boot."""
-    return container.installation == podman.PODMAN or container.id in (host.read(f"/proc/{container.pid}/cgroup") or "")
+    return container.installation == podman.PODMAN or container.id in read_cgroup(host, container.pid).text
 
 
 def find_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, Container]:

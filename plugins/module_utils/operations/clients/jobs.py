@@ -16,6 +16,7 @@ from ...engine.host import Host
 from ...errors import Unreadable
 from ...system.docker import Container
 from ...system.maintenance.paused import JOB, NOTEBOOK_KERNEL, SERVER
+from ...system.processes import read_name, read_stat
 from ...tenants.gpu_containers import INITS
 from .commands import (
     APPLICATION_SERVER,
@@ -34,7 +35,7 @@ from .commands import (
     is_session,
     is_training,
 )
-from .model import Process, gpu_work, has_gpu, read_status
+from .model import Process, gpu_work, has_gpu
 from .trees import ContainerTree, Tree
 
 ENDLESS = ("always", "unless-stopped")  # the policies that also repeat a command which has succeeded
@@ -221,7 +222,7 @@ def _is_application(commands: Sequence[str]) -> bool:
 
 
 def _has_thread(host: Host, pid: int, *prefixes: str) -> bool:
-    names = (host.read(f"/proc/{pid}/task/{thread}/comm") or "" for thread in host.names(f"/proc/{pid}/task"))
+    names = (read_name(host, f"{pid}/task/{thread}") for thread in host.names(f"/proc/{pid}/task"))
     return any(name.startswith(prefixes) for name in names)
 
 
@@ -259,7 +260,7 @@ def _awaits_cell(host: Host, pid: int) -> bool:
 
 
 def _is_on_cpu(host: Host, pid: int) -> bool:
-    return any(read_status(host, f"/proc/{pid}/task/{it}").is_running for it in host.names(f"/proc/{pid}/task"))
+    return any(read_stat(host, f"{pid}/task/{it}").is_running for it in host.names(f"/proc/{pid}/task"))
 
 
 def _loops(tree: Tree, shell: Process) -> bool:

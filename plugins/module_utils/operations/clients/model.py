@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -14,12 +13,10 @@ from ...engine.host import Host
 from ...errors import BcdError
 from ...nvidia.clients import Role, is_among, is_service_program, programs_of
 from ...nvidia.containers import find_containers
-from ...nvidia.gpu_users import program_name
 from ...nvidia.smi.client import compute_apps
 from ...system.maintenance.paused import Client
-from ...tenants.container_names import CONTAINER_ID
+from ...system.processes import list_pids, program_name, read_cgroup, read_stat
 from ...tenants.gpu_containers import INITS
-from ...tenants.origins import SERVICE as SERVICE_CGROUP
 from ...tenants.survey import Survey
 from .declarations import Declarations
 
@@ -27,10 +24,6 @@ MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
 LOOP_SECONDS = 120  # a workload that has restarted by itself within this time may be in a crash loop
 CUDA_NODE = "/dev/nvidia-uvm"
-USER_MANAGER = re.compile(r"/user@(\d+)\.service/")
-USER_SERVICE = re.compile(r"/user@\d+\.service/(?:[^/\n]+\.slice/)*([^/\n]+\.service)")
-LOGIN = re.compile(r"/user-(\d+\.slice/(?:.*/)?(?:session-c?\d+|(?:tmux-spawn|vte-spawn|run)-[-\w]+))\.(scope|service)")
-STATUS = re.compile(r" (?P<state>\S) (?P<parent>\d+) \d+ (?P<session>\d+)(?: \S+){15} (?P<started>\d+)")
 
 
 class Selection(NamedTuple):
@@ -75,15 +68,8 @@ class Process(NamedTuple):
     user: str = ""  # the UID under whose systemd it runs
     login: str = ""  # the cgroup of its login, terminal or systemd-run --user, from the UID on
     user_service: str = ""
-
-
-class Status(NamedTuple):
-    """The fields of /proc/PID/stat. A process that has ended has the defaults."""
-
-    is_running: bool = False
-    parent: int = 0
-    session_id: int = 0
-    started: int = 0  # in hundredths of a second since the boot
+    scope: str = ""
+    is_of_slurm: bool = False
 
 
 class WorkloadStatus(NamedTuple):
@@ -104,21 +90,6 @@ class WorkloadStatus(NamedTuple):
     def is_stable(self) -> bool:
         """Whether it is up, and in no crash loop."""
         return bool(self.run) and (bool(self.is_healthy) or not self.restarts or self.age >= LOOP_SECONDS)
-
-
-def read_age(host: Host, pid: int) -> float:
-    """Return the seconds since the process started, or 0 if that is unknown."""
-    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
-    started = read_status(host, f"/proc/{pid}").started
-    return max(int(uptime[0]) - started / 100, 0) if uptime and started else 0
-
-
-def read_status(host: Host, folder: str) -> Status:
-    """Return the status of the process or thread that has this folder in /proc."""
-    fields = STATUS.match((host.read(f"{folder}/stat") or "").rpartition(")")[2])
-    if not fields:
-        return Status()
-    return Status(fields["state"] == "R", int(fields["parent"]), int(fields["session"]), int(fields["started"]))
 
 
 def client_of(kind: str, name: str, members: Sequence[Process]) -> Client:
@@ -142,32 +113,30 @@ def read_processes(host: Host) -> list[Process]:
         if container.has_libraries or not container.sees_all:
             with_gpu.update(map(int, container.pids))
     processes = []
-    for pid in map(int, filter(str.isdecimal, host.names("/proc"))):
-        cgroup = host.read(f"/proc/{pid}/cgroup") or ""
-        status = read_status(host, f"/proc/{pid}")
+    for pid in list_pids(host):
+        cgroup = read_cgroup(host, pid)
+        stat = read_stat(host, pid)
         process = Process(
             pid=pid,
-            parent=status.parent,
-            session_id=status.session_id,
-            started=status.started,
-            program=program_name(host, str(pid)),
-            service=_first_group(SERVICE_CGROUP.search(cgroup)),
-            container=_first_group(CONTAINER_ID.search(cgroup)),
-            pod=survey.pod_of(pid),
+            parent=stat.parent,
+            session_id=stat.session_id,
+            started=stat.started,
+            program=program_name(host, pid),
+            service=cgroup.service,
+            container=cgroup.container,
+            pod=cgroup.pod,
             has_gpu=pid in with_gpu,
             has_node_open=pid in openers,
             computes=pid in computing,
             uses_cuda=pid in with_cuda,
-            user=_first_group(USER_MANAGER.search(cgroup)),
-            login=_first_group(LOGIN.search(cgroup)),
-            user_service=_first_group(USER_SERVICE.search(cgroup)),
+            user=cgroup.manager,
+            login=cgroup.login,
+            user_service=cgroup.user_service,
+            scope=cgroup.scope,
+            is_of_slurm=cgroup.is_of_slurm,
         )
         processes.append(process)
     return processes
-
-
-def _first_group(match: re.Match[str] | None) -> str:
-    return match[1] if match else ""
 
 
 def has_gpu(members: Sequence[Process]) -> bool:

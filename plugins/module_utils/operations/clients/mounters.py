@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from ...engine.host import Host
 from ...errors import BcdError
+from ...system.processes import read_command
 from ...system.systemd.model import SYSTEMD_RUN_DIR, property_query
 from .model import read_processes
 from .service_status import BOOT_TARGET, find_enabled
@@ -58,4 +59,4 @@ def _has_service(host: Host, command: re.Pattern[str]) -> bool:
 
 
 def _command_line(host: Host, pid: int) -> str:
-    return (host.read(f"/proc/{pid}/cmdline") or "").replace("\0", " ")
+    return read_command(host, pid).replace("\0", " ")

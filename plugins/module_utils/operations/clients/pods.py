@@ -26,6 +26,7 @@ from ...system.kubernetes.model import Joined
 from ...system.kubernetes.node import Pod, objects_in, parse_pods, pods_url
 from ...system.kubernetes.probe import own_node, read_cluster
 from ...system.maintenance.paused import POD, Client
+from ...system.processes import read_executable
 from ...units.mig_layout.site import PLUGIN, outdated_plugins
 from .model import Process, client_of, has_gpu, read_processes
 
@@ -172,7 +173,7 @@ def restart(host: Host, pods: Sequence[Pod], processes: Sequence[Process]) -> No
 def await_exit(host: Host, clients: Sequence[Client]) -> None:
     """Wait until the processes of the clients have ended. Raises StepFailed."""
     for _waited in poll(host, EXIT_SECONDS, 0.5):
-        clients = [client for client in clients if any(host.link(f"/proc/{pid}/exe") for pid in client.pids)]
+        clients = [client for client in clients if any(read_executable(host, pid) for pid in client.pids)]
         if not clients:
             return
     raise StepFailed(f"The {clients[0].kind} {clients[0].name} still runs after {EXIT_SECONDS} seconds. Stop it.")

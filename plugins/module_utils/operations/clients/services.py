@@ -18,6 +18,7 @@ from ...errors import StepFailed
 from ...nvidia.clients import Role, services_of
 from ...system.kubernetes.layouts import LAYOUTS
 from ...system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
+from ...system.processes import read_command
 from ...system.systemd.model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,
@@ -209,7 +210,7 @@ def _attached_names(host: Host, members: Sequence[Process]) -> list[str]:
     names = []
     for process in members:
         if pattern := RUNNERS.get(process.program):
-            names += re.findall(pattern, host.read(f"/proc/{process.pid}/cmdline") or "")[:1]
+            names += re.findall(pattern, read_command(host, process.pid))[:1]
         if process.program.startswith(("docker", "python")):
             names += compose.ending_with(host, process.pid)
     return names

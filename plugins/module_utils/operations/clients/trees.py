@@ -10,6 +10,7 @@ from functools import cached_property
 
 from ...engine.host import Host
 from ...system.docker import Container
+from ...system.processes import read_command
 from .commands import PASSIVE, describe, is_health_check, is_session
 from .model import Process
 
@@ -26,7 +27,7 @@ class Tree:
 
     def command(self, process: Process) -> str:
         """Return the command line, or "" if the process has ended."""
-        return self.host.read(f"/proc/{process.pid}/cmdline") or ""
+        return read_command(self.host, process.pid)
 
     def describe(self, process: Process) -> str:
         """Name the process for a message."""

@@ -31,14 +31,13 @@ from .model import Process, read_processes
 from .services import AUTOMATIC, is_started_by_hand
 from .trees import ContainerTree, LoginTree, Tree
 
-SLURM_CGROUP = re.compile(r"/slurm(d\.service|stepd\.scope)?\b")
 USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
 SESSIONS = "/run/systemd/sessions"
 
 
 def find_work(host: Host, declarations: Declarations) -> list[Work]:
     """Return that work, outside the schedulers, which a drain empties. Raises BcdError."""
-    processes = [process for process in read_processes(host) if not _is_scheduled(host, process)]
+    processes = [process for process in read_processes(host) if not _is_scheduled(process)]
     found = []
     running = running_containers(host)
     declared = declared_containers(host, running, processes, declarations)
@@ -62,8 +61,8 @@ def find_work(host: Host, declarations: Declarations) -> list[Work]:
     return found
 
 
-def _is_scheduled(host: Host, process: Process) -> bool:
-    return bool(process.pod or SLURM_CGROUP.search(host.read(f"/proc/{process.pid}/cgroup") or ""))
+def _is_scheduled(process: Process) -> bool:
+    return bool(process.pod or process.is_of_slurm)
 
 
 def _work_of_guests(host: Host, processes: Sequence[Process]) -> list[Work]:
@@ -89,7 +88,7 @@ def find_guests(host: Host) -> list[Guest]:
     """Return the virtual machines outside schedulers, containers and the services that launch jobs."""
     domains = running_domains(host)
     processes = read_processes(host) if domains else []
-    pids = {it.pid for it in processes if _is_own_guest(it) and not _is_scheduled(host, it)}
+    pids = {it.pid for it in processes if _is_own_guest(it) and not _is_scheduled(it)}
     names = {domain.pid: domain.names[0] for domain in domains if domain.pid in pids}
     return [
         Guest(name, pid, lacks_autostart=host.exists(f"{DOMAINS}/{name}.xml") and not _has_autostart(host, name))

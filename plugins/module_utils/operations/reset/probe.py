@@ -21,6 +21,7 @@ from ...nvidia.mig.probe import Tables
 from ...nvidia.pci import with_pci_ids
 from ...nvidia.smi.client import IDENTITY_FIELDS
 from ...nvidia.smi.per_gpu import Row, Rows, each_gpu
+from ...system.processes import read_cgroup
 from ...system.systemd.model import ADMIN_UNIT_DIR
 from ...system.systemd.probe import is_active
 from ...tenants.account import read_tenants
@@ -119,7 +120,7 @@ def _may_stop_mps(host: Host, gpus: Iterable[Gpu], waivers: Waivers) -> bool:
 
 
 def _is_own_mps(host: Host, tenant: Tenant) -> bool:
-    return tenant.kind is Kind.CLIENT and f"/{mps.SERVICE}" in (host.read(f"/proc/{tenant.pid}/cgroup") or "")
+    return tenant.kind is Kind.CLIENT and read_cgroup(host, tenant.pid).service == mps.SERVICE
 
 
 def _save(tables: Tables, gpu: Gpu, row: Row) -> Saved:

@@ -22,6 +22,7 @@ from ...nvidia.clients import is_service_program
 from ...nvidia.console_cards import read_skipped_console
 from ...nvidia.gpu import Gpu, Select, is_atom, parent_gpu, parse_selects
 from ...nvidia.smi.client import SMI
+from ...system.processes import read_cgroup
 from ...system.slurm import drain
 from ...system.slurm.conf import conf_lines, configured_gres, constrains_devices, in_hostlist, is_loaded, task_prolog
 from ...system.slurm.daemon import SERVICE, read_processes
@@ -30,7 +31,6 @@ from ...system.systemd.model import Systemd
 from ...system.systemd.probe import has_unit, probe_systemd, unit_state
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant
-from ...tenants.slurm import is_started_by_slurm
 from ...tenants.table import Action
 from .devices import Choice, Inventory, Resource, choose_free, follow_layouts, read_inventory, with_owners
 from .files import DROP_IN, PAUSE, PROLOG, block_uuids, gpu_lines
@@ -234,7 +234,7 @@ def _read_other_tenants(host: Host, slurm: drain.State, kinds: set[Kind]) -> tup
     may_have_jobs = not is_known(slurm) or bool(slurm.node and slurm.node.busy)
 
     def is_exempt(process: Tenant) -> bool:
-        return is_service_program(process.program) or (may_have_jobs and is_started_by_slurm(host, process.pid))
+        return is_service_program(process.program) or (may_have_jobs and read_cgroup(host, process.pid).is_of_slurm)
 
     tenants = read_tenants(host, Action.GIVE_TO_SLURM, kinds)
     return tuple(tenant for tenant in tenants if not (tenant.kind is Kind.PROCESS and tenant.pid and is_exempt(tenant)))

@@ -18,6 +18,7 @@ from ...engine.host import Host
 from ...engine.root_config import read_host_config
 from ...errors import BcdError, NotKnownYet, RefusedByConfig
 from ...installation import CONFIG
+from ..processes import list_pids, read_cgroup, read_command, read_identity, read_name
 from ..systemd.probe import has_unit, is_active
 from .layouts import DEFAULT_ROOT, LAYOUTS, SNAP_COMMON, SNAP_DATA, UNKNOWN, Layout
 from .model import BOOTSTRAP_CONF, KUBELET_CONF, SERVICE
@@ -161,9 +162,9 @@ def _is_reset(host: Host, kubelet: Kubelet) -> bool:
 
 def _find_process(host: Host, marked: Iterable[Layout]) -> _Process:
     for pid in _candidate_pids(host, marked):
-        program = (host.read(f"/proc/{pid}/comm") or "").strip()
+        program = read_name(host, pid)
         if program in PROGRAMS and _is_host_service(host, pid):
-            return _Process(int(pid), program, _parse_flags((host.read(f"/proc/{pid}/cmdline") or "").split("\0")))
+            return _Process(int(pid), program, _parse_flags(read_command(host, pid).split("\0")))
     return _Process()
 
 
@@ -173,18 +174,14 @@ def _candidate_pids(host: Host, marked: Iterable[Layout]) -> Iterator[str]:
         for cgroup in SERVICE_CGROUPS:
             yield from (host.read(f"{cgroup}/{service}/cgroup.procs") or "").split()
     if host.exists(f"{DEVICE_PLUGINS}/kubelet.sock") or pod_cgroups(host):  # otherwise no kubelet is serving
-        yield from filter(str.isdecimal, host.names("/proc"))
+        yield from map(str, list_pids(host))
 
 
 def _is_host_service(host: Host, pid: str) -> bool:
     """Anyone can name a process kubelet, and the paths of one in a container (kind, k3d) are not this host's."""
-    status = dict(line.partition(":")[::2] for line in (host.read(f"/proc/{pid}/status") or "").splitlines())
-    return (
-        set(status.get("Uid", "").split()) == {"0"}
-        and len(status.get("NSpid", "").split()) <= 1
-        and not status.get("State", "").strip().startswith("Z")
-        and "kubepods" not in (host.read(f"/proc/{pid}/cgroup") or "")
-    )
+    identity = read_identity(host, pid)
+    is_foreign = identity.is_of_user or identity.is_in_namespace or identity.is_zombie
+    return bool(identity.uids) and not (is_foreign or read_cgroup(host, pid).pod)
 
 
 def _parse_flags(argv: list[str]) -> dict[str, str]:

@@ -6,10 +6,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...errors import NotKnownYet, StepFailed, Unreadable
+from ..processes import list_pids, read_cgroup, read_command, read_identity, read_name
 from ..systemd.model import SYSTEMD_RUN_DIR, launch_query
 from ..systemd.probe import has_unit
 
@@ -55,7 +58,8 @@ def read_daemon(host: Host) -> Daemon:
     command = re.sub(r"\$\{?(\w+)\}?", lambda it: variables.get(it[1], ""), " ".join(values("ExecStart")))
     pid = "".join(values("MainPID")).lstrip("0")
     if pid:  # a wrapper script may have added options and variables
-        command = " ".join((*_read(host, f"/proc/{pid}/cmdline").split("\0"), command))
+        with _unless_denied(host):
+            command = " ".join((*read_command(host, pid).split("\0"), command))
         variables.update(re.findall(r"(?:^|\0)(SLURM_CONF\w*)=([^\0]*)", _read(host, f"/proc/{pid}/environ")))
     prefix = re.search(r"(/[^\s=]*)/sbin/slurmd\b", command)
     option = re.search(r"slurmd\b[^;]*? -[bcDMsv]*f *(/\S+)", command)
@@ -76,28 +80,34 @@ def find_conf(host: Host, daemon: Daemon) -> str:
     return daemon.conf or (default if host.exists(default) else "")
 
 
-def _read(host: Host, path: str) -> str:
-    """Return a file's text. An account that gathers facts without root does without root's files."""
+@contextmanager
+def _unless_denied(host: Host) -> Iterator[None]:
+    """An account that gathers facts without root does without root's files."""
     try:
-        return host.read(path) or ""
+        yield
     except (Unreadable, NotKnownYet):
         if host.uid() == 0:
             raise
-        return ""
+
+
+def _read(host: Host, path: str) -> str:
+    text = None
+    with _unless_denied(host):
+        text = host.read(path)
+    return text or ""
 
 
 def read_processes(host: Host) -> Processes:
-    """Scan /proc. Job steps outlive slurmd. A slurmd in a pod does not count, because it is drained as a pod."""
+    """Job steps outlive slurmd. A slurmd in a pod does not count, because it is drained as a pod."""
     has_slurmd = False
     jobs = set()
-    for pid in host.names("/proc"):
-        name = pid.isdecimal() and re.fullmatch(r"slurm(step)?d(-wlm)?\n", _read(host, f"/proc/{pid}/comm"))
-        if not name or "kubepods" in _read(host, f"/proc/{pid}/cgroup"):
-            continue
-        if re.search(r"(?m)^Uid:\s+[1-9]", _read(host, f"/proc/{pid}/status")):  # any user can choose the name
-            continue
-        title = _read(host, f"/proc/{pid}/cmdline")
-        has_slurmd |= bool(title and not name[1])
-        # "slurmstepd infinity" is no job: it keeps Slurm's scope alive under cgroup v2.
-        jobs.update(re.findall(r"^slurmstepd\S*: \[(\w+)\.", title))
+    for pid in list_pids(host):
+        with _unless_denied(host):
+            name = re.fullmatch(r"slurm(step)?d(-wlm)?", read_name(host, pid))
+            if not name or read_cgroup(host, pid).pod or read_identity(host, pid).is_of_user:
+                continue
+            title = read_command(host, pid)
+            has_slurmd |= bool(title and not name[1])
+            # "slurmstepd infinity" is no job: it keeps Slurm's scope alive under cgroup v2.
+            jobs.update(re.findall(r"^slurmstepd\S*: \[(\w+)\.", title))
     return Processes(has_slurmd, tuple(sorted(jobs)))

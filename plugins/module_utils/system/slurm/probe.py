@@ -12,13 +12,14 @@ from typing import NamedTuple
 from ...engine.host import Host
 from ...engine.observations import Answer
 from ...errors import Hung, StepFailed, sentence
+from ..processes import TICKS, read_stat
 from ..systemd.model import active_query
 from ..systemd.probe import has_unit
 from .daemon import CACHED_CONF, SERVICE, read_daemon, read_processes
 from .model import SlurmNode, parse_node
 
 PING_TIMEOUT = 15.0  # seconds
-TICKS_PER_SECOND = 100  # the unit of times in /proc/PID/stat
+
 NO_CONFIGURATION = "Could not establish a configuration source"
 CHECK_CONTROLLER = "Check slurmctld, munge and the network with scontrol ping on this host."
 
@@ -115,8 +116,8 @@ def slurm_facts(host: Host) -> dict[str, object]:
 def boot_time(host: Host) -> int:
     """Return the Unix time at which PID 1 started, which is also right in a container, or 0 if it is unknown."""
     kernel = re.search(r"^btime (\d+)$", host.read("/proc/stat") or "", re.MULTILINE)
-    fields = (host.read("/proc/1/stat") or "").rpartition(")")[2].split()
-    return int(kernel[1]) + int(fields[19]) // TICKS_PER_SECOND if kernel and len(fields) > 19 else 0
+    init = read_stat(host, 1)
+    return int(kernel[1]) + init.started // TICKS if kernel and init.state else 0
 
 
 def is_controller_down(host: Host) -> bool:

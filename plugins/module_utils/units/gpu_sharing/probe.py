@@ -19,6 +19,7 @@ from ...nvidia.pci import has_taken_all
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import LAYOUT_FIELDS
 from ...nvidia.smi.per_gpu import Row
+from ...system.processes import find_named, read_cgroup, read_command
 from ...system.systemd.probe import probe_systemd, probe_unit_file, unit_state
 from ...tenants.account import read_tenants
 from ...tenants.model import Tenant
@@ -138,23 +139,16 @@ def query_daemon(host: Host, count: int) -> tuple[Limits | None, str]:
 def other_daemons(host: Host) -> tuple[OtherDaemon, ...]:
     """Return the MPS daemons that bcd's service does not run."""
     daemons = []
-    for pid in host.names("/proc"):
-        if not pid.isdecimal() or (host.read(f"/proc/{pid}/comm") or "").strip() != COMM:
-            continue
-        program = (host.read(f"/proc/{pid}/cmdline") or "").partition("\0")[0].rpartition("/")[2]
-        unit = _service_of_cgroup(host.read(f"/proc/{pid}/cgroup") or "")
+    for pid, _name in find_named(host, COMM):
+        program = read_command(host, pid).partition("\0")[0].rpartition("/")[2]
+        cgroup = read_cgroup(host, pid)
+        unit = cgroup.user_service or cgroup.service
         if program == CONTROL and unit != SERVICE:
-            daemons.append(OtherDaemon(int(pid), unit, _pipe_directory(host, pid)))
+            daemons.append(OtherDaemon(pid, unit, _pipe_directory(host, pid)))
     return tuple(daemons)
 
 
-def _service_of_cgroup(cgroup: str) -> str:
-    """Return the service in a cgroup path such as "0::/system.slice/nvidia-mps.service", or "" if there is none."""
-    names = [name for line in cgroup.splitlines() for name in line.split("/") if name.endswith(".service")]
-    return names[-1] if names else ""
-
-
-def _pipe_directory(host: Host, pid: str) -> str:
+def _pipe_directory(host: Host, pid: int) -> str:
     """Return a daemon's pipe directory from its environment, which only root can read."""
     try:
         text = host.read(f"/proc/{pid}/environ") or ""

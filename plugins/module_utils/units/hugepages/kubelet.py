@@ -37,11 +37,12 @@ def probe_kubelet(host: Host, wanted: Wanted, is_resizing: bool) -> KubeletAdvic
 
 def _advise(host: Host, wanted: Wanted, is_resizing: bool) -> KubeletAdvice:
     from ...system.kubernetes.kubelet import find_kubelet, is_uninstalled  # not for a converged pass
+    from ...system.processes import read_cgroup
 
     kubelet = find_kubelet(host)
     if kubelet is None:
         return KubeletAdvice()
-    cgroup = (host.read(f"/proc/{kubelet.pid}/cgroup") or "") if kubelet.pid else ""
+    cgroup = read_cgroup(host, kubelet.pid).units if kubelet.pid else []
     known = [name for name in kubelet.services if name in cgroup]
     known += [name for name in kubelet.services if host.exists(f"/etc/systemd/system/{name}")]
     service = (*known, *kubelet.services)[0]

@@ -17,6 +17,7 @@ from ...errors import NotReady, StepFailed
 from ...system.drop_ins import drop_ins
 from ...system.kubernetes.kubelet import UNIT_FOLDERS, find_kubelet
 from ...system.kubernetes.model import KUBELET_FLAGS, SERVICE
+from ...system.processes import read_command
 from ...system.systemd.model import Service
 from ...system.systemd.steps import control
 
@@ -47,7 +48,7 @@ def probe_node_ip(host: Host, addresses: tuple[str, ...]) -> NodeIpState:
     if file is not None and file.regular:
         observed = observed._replace(mode=file.mode)
     kubelet = find_kubelet(host)
-    if kubelet and kubelet.pid and (command_line := host.read(f"/proc/{kubelet.pid}/cmdline")):
+    if kubelet and kubelet.pid and (command_line := read_command(host, kubelet.pid)):
         values = ANY_FLAG.findall(command_line.replace("\0", " "))
         observed = observed._replace(pid=kubelet.pid, running=values[-1] if values else "")
     return observed

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from typing import Any
 
 from ...engine.host import Host
@@ -49,6 +50,7 @@ from ...system.kubernetes.probe import (
     read_membership,
     token_files,
 )
+from ...system.processes import list_pids, read_command
 from ...system.systemd.probe import probe_service
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind
@@ -153,13 +155,9 @@ def find_leftovers(host: Host) -> tuple[str, ...]:
 
 def _is_joining(host: Host) -> bool:
     """Return whether a `kubeadm join` is running, as it may be after a killed pass."""
-    for name in host.names("/proc"):
-        if name.isdigit():
-            try:
-                argv = (host.read(f"/proc/{name}/cmdline") or "").split("\0")
-            except Unreadable:  # a process of another account
-                continue
-            if argv[0].rpartition("/")[2] == "kubeadm" and argv[1:2] == ["join"]:
+    for pid in list_pids(host):
+        with suppress(Unreadable):  # a process of another account
+            if re.match(r"([^\0]*/)?kubeadm\0join(\0|$)", read_command(host, pid)):
                 return True
     return False
 

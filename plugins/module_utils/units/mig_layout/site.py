@@ -24,6 +24,7 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
 from ...system.kubernetes.kubelet import DEVICE_PLUGINS
+from ...system.processes import list_pids, read_command, read_name
 from ...system.systemd.probe import is_enabled_by_link
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
@@ -130,7 +131,7 @@ def _read_outdated(host: Host, in_mig_mode: list[str]) -> Site:
 
 def _affected_daemons(host: Host, changing: list[Gpu]) -> dict[str, str]:
     """Return the daemons that a change of these GPUs would outdate, by PID."""
-    daemons = _daemons_among(host, host.names("/proc"))
+    daemons = _daemons_among(host, map(str, list_pids(host)))
     if SLURMD in daemons.values() and not _has_site_slurm(host, changing):
         return {pid: name for pid, name in daemons.items() if name != SLURMD}
     return daemons
@@ -206,16 +207,16 @@ def _known_tenants(host: Host, *kinds: Kind) -> tuple[Tenant, ...]:
 def _daemons_among(host: Host, pids: Iterable[str]) -> dict[str, str]:
     daemons = {}
     for pid in filter(str.isdecimal, pids):
-        name = deferred(host.read, f"/proc/{pid}/comm")
-        if is_known(name) and name and name.strip() in DAEMONS:
-            daemons[pid] = DAEMONS[name.strip()]
+        name = deferred(read_name, host, pid)
+        if is_known(name) and name in DAEMONS:
+            daemons[pid] = DAEMONS[name]
     return daemons
 
 
 def _mig_strategy(host: Host, pid: str) -> str:
     """Return the plugin's strategy, or "" if only its configuration file has it."""
     environment = host.read(f"/proc/{pid}/environ")
-    words = f"{host.read(f'/proc/{pid}/cmdline')}\0{environment}"
+    words = f"{read_command(host, pid)}\0{environment}"
     if match := re.search(r"\0(?:--?mig-strategy[=\0]|MIG_STRATEGY=)(\w+)", words):
         return match[1]
     if environment is None or re.search(r"\0(--?config-file|CONFIG_FILE=)", words):

@@ -68,6 +68,7 @@ from ....system.kernel.secure_boot import signature_requirement
 from ....system.kubernetes.kubelet import find_kubelet
 from ....system.kubernetes.model import JOIN_FILE, KUBELET_CONF, RECORD, TOKEN_FILE
 from ....system.kubernetes.probe import find_cluster
+from ....system.processes import TICKS, read_stat
 from ....system.systemd.model import ADMIN_UNIT_DIR, SYSTEMD_RUN_DIR, Service, exit_time_query
 from ....system.systemd.probe import has_unit, probe_service, unit_state
 from ....tenants.account import read_tenants
@@ -131,7 +132,6 @@ ROOT_DIRECTORIES = (
     f"{STATE}/k8s",
 )
 HOLD_ENV = (ACCEPTED_STATE_FILE, ACCEPTED_INPUT.path)  # these contain the env lines of holds
-TICKS = 100  # per second, in /proc/<pid>/stat
 
 
 def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
@@ -528,10 +528,8 @@ def probe_lock(host: Host) -> Lock:
     pid = next((word for word in holder.split() if word in lockers), None)
     if pid is None:
         return Lock()
-    status = (host.read(f"/proc/{pid}/stat") or "").rpartition(")")[2].split()
-    if len(status) < 20 or not status[19].isdecimal():
-        return Lock(holder)
-    return Lock(holder, max(0, _uptime(host) - int(status[19]) // TICKS))
+    stat = read_stat(host, pid)
+    return Lock(holder, max(0, _uptime(host) - stat.started // TICKS)) if stat.state else Lock(holder)
 
 
 def probe_clock(host: Host) -> str:

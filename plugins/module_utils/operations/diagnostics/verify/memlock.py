@@ -13,18 +13,19 @@ from collections.abc import Iterator
 
 from ....engine.host import Host
 from ....errors import StepFailed
+from ....system.processes import find_named, read_cgroup, read_identity
 from ....system.systemd.model import ADMIN_UNIT_DIR
 from .checks import Verdict
 from .devices import NOT_TESTED, PASSED, WARNING
 
 # k3s and RKE2 start a containerd of their own, which has the limits of their service.
-DAEMONS = re.compile(r"(containerd|dockerd|slurmd)(-wlm)?\n")
+DAEMONS = "(containerd|dockerd|slurmd)(-wlm)?"
 AFTERWARDS = {"slurmd": "Also set PropagateResourceLimitsExcept=MEMLOCK in slurm.conf, or jobs get their submitter's."}
 
 
 def check_memlock(host: Host) -> Verdict:
     """Check every running containerd, dockerd and slurmd. Raises StepFailed."""
-    limits = {(program, _service(host, pid), _soft_limit(host, pid)) for pid, program in _daemons(host)}
+    limits = {(program, read_cgroup(host, pid).service, _soft_limit(host, pid)) for pid, program in _daemons(host)}
     running = sorted(it for it in limits if it[2])
     problems = [_describe(*it) for it in running if it[2] != "unlimited"]
     if problems:
@@ -34,27 +35,20 @@ def check_memlock(host: Host) -> Verdict:
     return PASSED, f"Locked memory is unlimited for {', '.join(dict.fromkeys(it[0] for it in running))}."
 
 
-def _daemons(host: Host) -> Iterator[tuple[str, str]]:
+def _daemons(host: Host) -> Iterator[tuple[int, str]]:
     """Yield the process ID and name of root's daemons. Those inside a container are part of a workload."""
-    for pid in filter(str.isdecimal, host.names("/proc")):
-        if name := DAEMONS.fullmatch(host.read(f"/proc/{pid}/comm") or ""):
-            status = host.read(f"/proc/{pid}/status") or ""
-            if not re.search(r"(?m)^(Uid:\s+[1-9]|NSpid:\s+\d+[ \t]+\d|State:\s+Z)", status):
-                yield pid, name[1]
+    for pid, name in find_named(host, DAEMONS):
+        identity = read_identity(host, pid)
+        if not (identity.is_of_user or identity.is_in_namespace or identity.is_zombie):
+            yield pid, name.removesuffix("-wlm")
 
 
-def _soft_limit(host: Host, pid: str) -> str:
+def _soft_limit(host: Host, pid: int) -> str:
     """Return the bytes, "unlimited", or "" for a process that has just ended."""
     text = host.read(f"/proc/{pid}/limits") or ""
     match = re.search(r"(?m)^Max locked memory +(\d+|unlimited) ", text)
     if text and not match:
         raise StepFailed(f"/proc/{pid}/limits has no locked-memory limit. Check it with prlimit --pid {pid}.")
-    return match[1] if match else ""
-
-
-def _service(host: Host, pid: str) -> str:
-    pattern = r"(?m)^\d+:(?:name=systemd)?:(?:/[^/\n]+\.slice)*/([^/\n]+\.service)(?:/|$)"
-    match = re.search(pattern, host.read(f"/proc/{pid}/cgroup") or "")
     return match[1] if match else ""
 
 

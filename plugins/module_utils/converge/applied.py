@@ -17,7 +17,7 @@ from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, in_order
 from ..nvidia import mps
-from ..system.systemd.probe import is_enabled_by_link
+from ..system.systemd.boot import starts_at_boot
 from ..units import registry
 from .numbering import with_numbering
 from .options import ANY_DISRUPTION, Origin
@@ -77,7 +77,7 @@ def _sharing_in_effect(host: Host, records: StateFiles) -> Any:
     """Return the applied settings, or those of MPS while its clients keep a change to time slicing waiting."""
     applied = records.applied()[GPU_SHARING]
     earlier = records.before_waiting().get(GPU_SHARING)
-    if earlier and applied.get("mode") != "mps" and is_enabled_by_link(host, mps.SERVICE):
+    if earlier and applied.get("mode") != "mps" and starts_at_boot(host, mps.SERVICE):
         return earlier
     return applied
 

@@ -38,6 +38,7 @@ from ..system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ..system.maintenance.unverified import saved_baseline
 from ..system.processes import Cgroup, list_pids, program_name, read_cgroup
 from ..system.slurm.probe import find_clients, read_node
+from ..system.systemd.boot import starts_at_boot
 from ..system.systemd.model import ADMIN_UNIT_DIR
 from ..tenants.pods import OWN_PLUGIN
 from .control_node import working_programs
@@ -192,7 +193,10 @@ def _with_clients(host: Host, found: Abilities) -> Abilities:
     if not found.gpus:
         return found
     cgroups = {pid: read_cgroup(host, pid) for pid in list_pids(host)}
-    enabled = _enabled_services(host)
+    services = {cgroup.service for cgroup in cgroups.values() if cgroup.service} | DISPLAY_MANAGERS
+    enabled = {
+        name for name in services if not name.startswith("bcd-") and starts_at_boot(host, name)
+    }  # not the units'
     has_display_manager = host.link(f"{ADMIN_UNIT_DIR}/display-manager.service") or enabled & DISPLAY_MANAGERS
     containers = {
         container.id[:12]: container.name
@@ -223,11 +227,3 @@ def _with_failed(host: Host, found: Abilities) -> Abilities:
     missing = [name for name in saved_baseline(host)["abilities"].get("clients", ()) if name not in found.running]
     entries = [Entry(*name.split(" ", 1)) for name in missing if name.startswith((f"{SERVICE} ", f"{CONTAINER} "))]
     return found._replace(failed=[entry.title for entry in find_failed(host, entries)])
-
-
-def _enabled_services(host: Host) -> set[str]:
-    """Return the services that a boot starts. The units look after bcd's own."""
-    folders = [name for name in host.names(ADMIN_UNIT_DIR) if name.endswith(".target.wants")]
-    return {
-        name for folder in folders for name in host.names(f"{ADMIN_UNIT_DIR}/{folder}") if not name.startswith("bcd-")
-    }

@@ -10,7 +10,7 @@ from ..engine.state_files import StateFiles
 from ..engine.unit_names import NVIDIA_DRIVER
 from ..errors import BcdError
 from ..nvidia.cdi.probe import FOLDER, vendor_specs
-from ..system.systemd.model import ADMIN_UNIT_DIR
+from ..system.systemd.boot import starts_at_boot
 from ..units.container_toolkit.config import ENVIRONMENT, REFRESH_SERVICE, refresh_output
 from ..units.container_toolkit.settings import asks_for_cdi
 
@@ -18,8 +18,8 @@ from ..units.container_toolkit.settings import asks_for_cdi
 def static_cdi_specs(host: Host) -> list[str]:
     """Return the paths of NVIDIA's CDI specs, except the one that an enabled nvidia-cdi-refresh writes."""
     try:
-        enabled = host.names(f"{ADMIN_UNIT_DIR}/multi-user.target.wants")
-        refreshes = any(name.startswith(REFRESH_SERVICE.removesuffix("service")) for name in enabled)  # or its .path
+        units = (REFRESH_SERVICE, REFRESH_SERVICE.replace(".service", ".path"))
+        refreshes = any(starts_at_boot(host, name) for name in units)
         output = refresh_output(host.read(ENVIRONMENT) or "") if refreshes else ""
         return [it.path for it in vendor_specs(host) if it.path.removeprefix("/var") != output.removeprefix("/var")]
     except BcdError:  # the verification still checks them

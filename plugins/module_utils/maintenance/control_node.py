@@ -16,7 +16,7 @@ from ..system.maintenance.pool_notes import KUBERNETES, SLURM
 from ..system.maintenance.unverified import read_unverified
 from ..system.processes import list_pids, read_cgroup, read_name
 from ..system.slurm.probe import is_controller_down, is_named_controller
-from ..system.systemd.probe import is_enabled_by_link
+from ..system.systemd.boot import starts_at_boot
 
 SLURMCTLD = "slurmctld"
 STATIC_PODS = ("etcd", "kube-apiserver")
@@ -42,7 +42,7 @@ class ControlService(NamedTuple):
     def is_expected(self, host: Host) -> bool:
         if not host.exists(self.needs) or (self.unless and host.exists(self.unless)):
             return False
-        return is_enabled_by_link(host, f"{self.service}.service")
+        return starts_at_boot(host, f"{self.service}.service")
 
 
 MICROK8S_LOCKS = f"{SNAP_DATA}/var/lock"
@@ -71,7 +71,7 @@ def control_facts(host: Host) -> dict[str, Any]:
     if record and "baseline" in record:
         expected.update(record["baseline"]["abilities"].get("control") or ())
     # The unit alone is no proof: Debian's slurm-wlm enables it on workers too.
-    if is_enabled_by_link(host, f"{SLURMCTLD}.service") and is_named_controller(host):
+    if starts_at_boot(host, f"{SLURMCTLD}.service") and is_named_controller(host):
         expected.add(SLURMCTLD)
     if _is_control_plane(host):
         scheduler = KUBERNETES

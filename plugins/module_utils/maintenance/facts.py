@@ -41,7 +41,7 @@ from ..system.maintenance.paused import read_pause
 from ..system.maintenance.rollout_plan import read_mark
 from ..system.maintenance.rollout_record import read_record
 from ..system.packages.probe import probe_packages
-from ..system.systemd.probe import is_enabled_by_link
+from ..system.systemd.boot import starts_at_boot
 from ..tenants.device_rules import describe_cut_off
 from ..units.mig_layout.boot_service import SERVICE as MIG_SERVICE
 from ..units.mig_layout.site import read_boot_conflicts
@@ -153,7 +153,7 @@ def _mig_returns_at_boot(host: Host) -> bool | None:
     """
     if not any(mig_nodes(host, gpu.minor) for gpu in driver_gpus(host) if gpu.minor is not None):
         return None
-    if is_enabled_by_link(host, MIG_SERVICE) or read_boot_conflicts(host, manages_all_gpus=True):
+    if starts_at_boot(host, MIG_SERVICE) or read_boot_conflicts(host, manages_all_gpus=True):
         return True
     is_paused = any(entry.name == MIG_MANAGER_LABEL for entry in read_pause(host).entries)
     return is_paused or gpu_operator.is_active(host, gpu_operator.MIG_MANAGER)

@@ -18,7 +18,6 @@ from ..operations.clients.failures import find_failed
 from ..operations.clients.model import read_processes
 from ..operations.clients.readiness import read_status
 from ..operations.clients.service_status import (
-    find_enabled,
     find_stable,
     having_crashed,
     is_any_starting,
@@ -30,6 +29,7 @@ from ..system.maintenance import unverified
 from ..system.maintenance.abilities import Loss
 from ..system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ..system.maintenance.unverified import Baseline, Workloads
+from ..system.systemd.boot import starts_at_boot
 
 
 def read_workloads(host: Host) -> Workloads:
@@ -92,7 +92,8 @@ def find_losses(host: Host, timeouts: ReadinessTimeouts) -> Lost:
 def _other_enabled_services(host: Host, baseline: Baseline) -> list[str]:
     """Return the enabled services that worked. Declared servers and GPU clients have stricter checks."""
     checked = {*baseline.get("servers", ()), *baseline["abilities"].get("clients", ())}
-    enabled = find_enabled(host, baseline["workloads"]["services"])
+    moment = CachedHost(host)
+    enabled = [name for name in baseline["workloads"]["services"] if starts_at_boot(moment, name)]
     return [name for name in enabled if Entry(SERVICE, name).title not in checked]
 
 

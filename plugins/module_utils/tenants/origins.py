@@ -14,7 +14,7 @@ from ..errors import BcdError, NotKnownYet
 from ..system import docker
 from ..system.kubernetes.node import Pod
 from ..system.processes import Cgroup, read_cgroup
-from ..system.systemd.probe import is_enabled_by_link
+from ..system.systemd.boot import starts_at_boot
 from .gpu_containers import read_pods
 from .model import Tenant
 
@@ -59,15 +59,10 @@ class Origins:
             return self._in_container(tenant, tenant.container)
         cgroup = read_cgroup(self.host, tenant.pid)
         if service := _service_of(cgroup):
-            return tenant._replace(service=service, is_permanent=self._starts_at_boot(service))
+            return tenant._replace(service=service, is_permanent=starts_at_boot(self.host, service))
         if cgroup.container:
             return self._in_container(tenant, cgroup.container)
         return tenant
-
-    def _starts_at_boot(self, service: str) -> bool:
-        # ollama's installer uses default.target.
-        is_default = service in self.host.names("/etc/systemd/system/default.target.wants")
-        return is_default or is_enabled_by_link(self.host, service)
 
     def _in_container(self, tenant: Tenant, short_id: str) -> Tenant:
         for container in self._containers:

@@ -42,7 +42,7 @@ from ..system.kubernetes.kubelet import (
 )
 from ..system.kubernetes.model import DOMAIN
 from ..system.kubernetes.node import Pod
-from ..system.systemd.probe import is_enabled
+from ..system.systemd.boot import starts_at_boot
 from .activity import may_use_cuda
 from .model import KUBELET, Kind, Tenant, overlaps_any, unreadable
 from .processes import MPS_PROGRAM
@@ -148,7 +148,7 @@ def plugins(survey: Survey) -> Iterator[Tenant]:
 
 def _is_retired(host: Host, kubelet: Kubelet) -> bool:
     """A stopped kubelet never updates its checkpoint, which matters only if it will start again."""
-    return is_stopped(host, kubelet) and not any(is_enabled(host, name) for name in kubelet.services)
+    return is_stopped(host, kubelet) and not any(starts_at_boot(host, name) for name in kubelet.services)
 
 
 def _union(found: Sequence[tuple[str, ...] | None]) -> tuple[str, ...] | None:

@@ -17,7 +17,8 @@ from ..system.slurm.conf import conf_lines, conf_modified, in_hostlist
 from ..system.slurm.daemon import SERVICE, find_conf, read_daemon
 from ..system.slurm.model import SlurmNode
 from ..system.slurm.probe import Clients, boot_time, find_clients, has_inherited_jobs, read_node
-from ..system.systemd.probe import has_unit, is_active, is_enabled
+from ..system.systemd.boot import starts_at_boot
+from ..system.systemd.probe import has_unit, is_active
 from .model import NO_JOB, Kind, Tenant, unreadable
 from .survey import Survey
 from .table import BINDS, HANDOVERS, Action
@@ -55,7 +56,7 @@ def jobs(survey: Survey) -> Iterator[Tenant]:
         return
     if _runs_slurm(survey):
         yield from _site_jobs(survey)
-    elif survey.action in TAKE_FOR_GOOD and is_enabled(host, SERVICE) and _gres_conf(host):
+    elif survey.action in TAKE_FOR_GOOD and starts_at_boot(host, SERVICE) and _gres_conf(host):
         yield from _site_reservation(survey, _listed_gpus(survey, _gres_conf(host), ""))
 
 

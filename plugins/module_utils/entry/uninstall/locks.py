@@ -28,7 +28,7 @@ from ...system.distribution import distribution
 from ...system.packages import locks
 from ...system.packages.install import unlock
 from ...system.packages.model import Lock, Packages
-from ...system.systemd.probe import is_enabled
+from ...system.systemd.boot import starts_at_boot
 from ...units.k8s_join.packages.state import DEFAULT_SOURCE, HELD_FILE
 from ...units.nvidia_driver.pinning import exact_pin_advice, is_exact_pin
 from ...units.nvidia_driver.target import branch_of
@@ -87,7 +87,7 @@ def _keep_fabric_enabled(builder: PlanBuilder, host: Host, packages: Packages) -
     """Have the boot start Fabric Manager if its package disables it at an update, which bcd has undone so far."""
     scripts = (f"/var/lib/dpkg/info/{package.name}.prerm" for package in FABRIC.installed(packages.installed))
     is_disabled_by_update = any(re.search(r"systemctl.* disable", host.read(script) or "") for script in scripts)
-    if is_disabled_by_update and is_enabled(host, locks.FABRIC_MANAGER_SERVICE):
+    if is_disabled_by_update and starts_at_boot(host, locks.FABRIC_MANAGER_SERVICE):
         text = f"[Unit]\nWants={locks.FABRIC_MANAGER_SERVICE}\n"
         ensure_file(builder, FABRIC_START, text, host.file(FABRIC_START))
 

@@ -6,10 +6,10 @@
 from __future__ import annotations
 
 from ...engine.host import Host
+from ...system.systemd.boot import starts_at_boot
 
 DKMS = "/var/lib/dkms"
 AKMODS_CACHE = "/var/cache/akmods"
-ENABLED = "/etc/systemd/system/multi-user.target.wants"
 
 
 def dkms_module(host: Host, version: str) -> str:
@@ -68,9 +68,8 @@ def failed_build_log(host: Host, release: str, version: str) -> str:
 
 def is_built_at_boot(host: Host, release: str, version: str) -> bool:
     """Return whether a service builds the module at boot, and nothing is known to make that build fail."""
-    enabled = host.names(ENABLED)
-    by_dkms = "dkms.service" in enabled and bool(dkms_module(host, version))
-    by_akmods = "akmods.service" in enabled and uses_akmods(host)
+    by_dkms = starts_at_boot(host, "dkms.service") and bool(dkms_module(host, version))
+    by_akmods = starts_at_boot(host, "akmods.service") and uses_akmods(host)
     return (by_dkms or by_akmods) and has_headers(host, release) and not failed_build_log(host, release, version)
 
 

@@ -16,7 +16,8 @@ from ...system.packages.index import offers_query
 from ...system.packages.locks import FABRIC_MANAGER_SERVICE, managed_locks, packages_with_locks, unlock_command
 from ...system.packages.model import Packages
 from ...system.packages.transitional import without_transitional
-from ...system.systemd.probe import has_unit, is_enabled
+from ...system.systemd.boot import starts_at_boot
+from ...system.systemd.probe import has_unit
 from ..fabric import read_board
 from ..packages.companion_builds import is_offered
 from ..packages.companions import FABRIC, GLOBS
@@ -28,7 +29,11 @@ def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, str]:
         return {}
     packages = packages_with_locks(host, GLOBS, FABRIC_MANAGER)
     installed = FABRIC.versioned(packages.installed)
-    if not installed or FABRIC.matching(packages.installed, library) or not is_enabled(host, FABRIC_MANAGER_SERVICE):
+    if (
+        not installed
+        or FABRIC.matching(packages.installed, library)
+        or not starts_at_boot(host, FABRIC_MANAGER_SERVICE)
+    ):
         return {}
     obstacle = _missing_build(host, packages, library) or _left_to_site(host, packages, library)
     if not obstacle:

@@ -12,8 +12,9 @@ from ...engine.host import Host
 from ...engine.unit_names import KERNEL_MODULES
 from ...formats.text import join_first
 from ...system.kernel.modules import has_module, kernel_name, module_path, running_release
+from ...system.systemd.boot import starts_at_boot
 from .advice import describe_other_fix
-from .builders import AKMODS_CACHE, DKMS, ENABLED, dkms_sources, failed_dkms_log, has_headers
+from .builders import AKMODS_CACHE, DKMS, dkms_sources, failed_dkms_log, has_headers
 from .declared_modules import DeclaredModule
 from .module_packages import advise_package
 
@@ -83,14 +84,14 @@ def _would_be_missed(host: Host, release: str, name: str, users: Sequence[str], 
 
 
 def _is_built_at_boot(host: Host, release: str, path: str, source: str) -> bool:
-    enabled = host.names(ENABLED)
     if source:
         settings = host.read(f"{DKMS}/{source}/source/dkms.conf") or ""
         is_automatic = bool(re.search(r"""(?m)^\s*AUTOINSTALL=["']?[yY]""", settings))
         may_skip_kernel = bool(re.search(r"(?m)^\s*BUILD_EXCLUSIVE_KERNEL(_MAX)?=", settings))  # which leaves no log
-        return "dkms.service" in enabled and is_automatic and not may_skip_kernel
+        return starts_at_boot(host, "dkms.service") and is_automatic and not may_skip_kernel
     package = path.partition("/extra/")[2].partition("/")[0]
     if package and host.exists(f"/usr/src/akmods/{package}-kmod.latest"):
         logs = host.names(f"{AKMODS_CACHE}/{package}")
-        return "akmods.service" in enabled and not any(log.endswith(f"-for-{release}.failed.log") for log in logs)
-    return any(part in path and service in enabled for part, service in BUILT_BY_SERVICE.items())
+        has_failed = any(log.endswith(f"-for-{release}.failed.log") for log in logs)
+        return starts_at_boot(host, "akmods.service") and not has_failed
+    return any(part in path and starts_at_boot(host, service) for part, service in BUILT_BY_SERVICE.items())

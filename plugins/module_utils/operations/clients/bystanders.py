@@ -12,7 +12,7 @@ from ...holds.maintenance import unheld_devices
 from ...system import podman
 from ...system.docker import PACKAGE, SNAP, Container
 from ...system.maintenance.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
-from ...system.systemd.probe import is_enabled
+from ...system.systemd.boot import starts_at_boot
 from . import containers
 from .declarations import Declarations, has_invalid_label
 from .jobs import ENDLESS, find_command_job, find_job, find_unknown_program
@@ -52,7 +52,7 @@ def find_running(host: Host, declarations: Declarations) -> list[Running]:
         job = find_job(host, container, members, declared[container.id])
         if running.declared != SERVER:
             running = running._replace(starts_over=_repeated_program(host, container, members))
-        found.append(running._replace(starts_at_boot=_starts_at_boot(host, container), obstacle=obstacle, job=job))
+        found.append(running._replace(starts_at_boot=_returns_at_boot(host, container), obstacle=obstacle, job=job))
     known = {container.id[:12] for container in of_root}
     rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
     for short_id, user in rootless.items():
@@ -68,7 +68,7 @@ def _obstacle(host: Host, container: Container, members: Sequence[Process], decl
         return "it is from docker compose run"
     if unheld_devices(host, container.devices):
         return "its hold was released"
-    if container.is_frozen and not _starts_at_boot(host, container):
+    if container.is_frozen and not _returns_at_boot(host, container):
         return "it is frozen"
     if container.restart_policy not in ENDLESS and (job := find_command_job(host, container, members, declared)):
         return f"it runs the job {job}"
@@ -83,11 +83,11 @@ def _repeated_program(host: Host, container: Container, members: Sequence[Proces
     return f"{program} in container {container.name}" if program else ""
 
 
-def _starts_at_boot(host: Host, container: Container) -> bool:
+def _returns_at_boot(host: Host, container: Container) -> bool:
     policies = ("always",) if container.installation == podman.PODMAN else ("always", "unless-stopped")
     if container.restart_policy not in policies:
         return False
-    return container.installation == SNAP or is_enabled(host, BOOT_SERVICES[container.installation])
+    return container.installation == SNAP or starts_at_boot(host, BOOT_SERVICES[container.installation])
 
 
 def new_entries(host: Host, running: Sequence[Running], paused: Sequence[Entry]) -> list[Entry]:

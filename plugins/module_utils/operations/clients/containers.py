@@ -21,7 +21,7 @@ from ...system import podman
 from ...system.docker import SNAP, Container, is_healthy, read_containers
 from ...system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
 from ...system.processes import read_age, read_cgroup
-from ...system.systemd.probe import is_enabled
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.steps import control
 from .declarations import Declarations
 from .jobs import find_job, may_be_server
@@ -194,7 +194,7 @@ def start(host: Host, entry: Entry) -> None:
         _docker(host, container, "start")
     except StepFailed:
         # Without a working driver, that service would take the nvidia runtime out of the snap's configuration.
-        if container.installation != SNAP or not is_enabled(host, SNAP_TOOLKIT) or not listed_gpus(host):
+        if container.installation != SNAP or not starts_at_boot(host, SNAP_TOOLKIT) or not listed_gpus(host):
             raise
         host.apply(control("restart", SNAP_TOOLKIT, "Update the CDI spec of Docker's snap"))
         _docker(host, container, "start")

@@ -11,9 +11,10 @@ from contextlib import suppress
 from ...engine.host import Host
 from ...errors import BcdError
 from ...system.processes import read_command
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.model import SYSTEMD_RUN_DIR, property_query
 from .model import read_processes
-from .service_status import BOOT_TARGET, find_enabled
+from .service_status import BOOT_TARGET
 
 CRON_FOLDERS = ("/etc/cron.d", "/var/spool/cron", "/var/spool/cron/crontabs")
 NOT_MOUNTERS = ("ssh.service", "sshd.service", "cron.service", "crond.service", "atd.service")  # they run any command
@@ -55,7 +56,7 @@ def _has_service(host: Host, command: re.Pattern[str]) -> bool:
     if any(daemon.user_service and not daemon.login for daemon in daemons):
         return True
     services = {daemon.service for daemon in daemons if not (daemon.user or daemon.container)}
-    return bool(find_enabled(host, sorted(services - {"", *NOT_MOUNTERS})))
+    return any(starts_at_boot(host, name) for name in services - {"", *NOT_MOUNTERS})
 
 
 def _command_line(host: Host, pid: int) -> str:

@@ -12,8 +12,8 @@ from ...engine.host import Host
 from ...system.maintenance.abilities import SERVERS, Loss
 from ...system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
 from ...system.maintenance.unverified import Server, Workloads, saved_baseline
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.model import property_query
-from ...system.systemd.probe import is_enabled_by_link
 from .bystanders import find_running
 from .declarations import Declarations
 from .failures import find_failed, starts_on_demand
@@ -41,7 +41,7 @@ def _declared(host: Host, working: Workloads, declarations: Declarations, *, onl
     units = [name for name in working["services"] if declarations.of_service(name) == SERVER]
     running = [it for it in find_running(host, declarations) if it.declared == SERVER]
     if only_at_boot:
-        units = [name for name in units if is_enabled_by_link(host, name)]
+        units = [name for name in units if starts_at_boot(host, name)]
         running = [container for container in running if container.starts_at_boot]
     parts = [part for name in units for part in _property(host, name, "ConsistsOf") if part in working["services"]]
     units += [part for part in parts if declarations.of_service(part) != JOB]

@@ -36,15 +36,6 @@ def find_stable(host: Host, processes: Sequence[Process]) -> list[str]:
     return [name for name, it in _read_all_status(host, names).items() if it.is_stable and not it.is_starting]
 
 
-def find_enabled(host: Host, names: Sequence[str]) -> list[str]:
-    """Return the services that a boot starts, also through a generator or as a part of another. Raises StepFailed."""
-    enabled = set()
-    for name, values in _read_properties(host, names, "UnitFileState,WantedBy,ConsistsOf").items():
-        if values.get("UnitFileState", "").startswith("enabled") or BOOT_TARGET in values.get("WantedBy", ""):
-            enabled.update([name, *values.get("ConsistsOf", "").split()])
-    return [name for name in names if name in enabled]
-
-
 def is_any_starting(host: Host, names: Sequence[str]) -> bool:
     """Return whether systemd has yet to finish the start of one of the services. Raises StepFailed."""
     return any(status.is_starting for status in _read_all_status(host, names).values())

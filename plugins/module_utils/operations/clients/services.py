@@ -19,15 +19,17 @@ from ...nvidia.clients import Role, services_of
 from ...system.kubernetes.layouts import LAYOUTS
 from ...system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
 from ...system.processes import read_command
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,
+    GENERATED_DIR,
     SYSTEMD_RUN_DIR,
     UNIT_DIRS,
     dependents_query,
     property_query,
 )
-from ...system.systemd.probe import TRANSIENT_DIR, is_active, is_enabled, is_enabled_by_link, unit_state
+from ...system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
 from ...system.systemd.steps import control
 from ...tenants.origins import LAUNCHERS
 from . import compose
@@ -40,7 +42,6 @@ SUFFIX = ".service"
 TIMEOUT = 900.0  # seconds; a model server may report that it is ready only once it has loaded its weights
 RUNNING_STATES = (*ACTIVE_STATES, "activating")  # a oneshot is activating until it ends
 AUTOMATIC = re.compile(r"dbus-:|app-.*@|[0-9a-f]{64}")  # those of D-Bus, of desktops and of Podman's health checks
-GENERATED_DIR = "/run/systemd/generator"
 STARTERS = "UnitFileState,WantedBy,RequiredBy,BoundBy,TriggeredBy,BusName"
 KNOWN = tuple(services_of(Role.MONITOR, Role.AGENT))
 DISPLAY_MANAGER = re.compile(r"(gdm3?|lightdm|sddm|display-manager)\.service")
@@ -120,7 +121,7 @@ def _with_job(host: Host, client: Client, attached: Sequence[Client], outside: S
         return client._replace(job=job)
     if not client.is_up:  # a oneshot is activating until it ends
         return client._replace(job=job or describe_main(tree))
-    if client.uses_cuda and not (job or client.declared or is_enabled(host, client.name)):
+    if client.uses_cuda and not (job or client.declared or starts_at_boot(host, client.name)):
         job = describe_main(tree)
     is_guess = bool(job) and client.declared != JOB and all(container.may_be_server for container in busy)
     return client._replace(job=job, may_be_server=is_guess and may_be_server(tree))
@@ -155,7 +156,7 @@ def is_started_by_hand(host: Host, name: str) -> bool:
         return True
     can_be_enabled = any("\nWantedBy=" in (host.read(f"{folder}/{name}") or "") for folder in UNIT_DIRS)
     is_generated = host.exists(f"{GENERATED_DIR}/{name}")  # as from a Quadlet
-    if not (can_be_enabled or is_generated) or is_enabled_by_link(host, name):
+    if not (can_be_enabled or is_generated) or starts_at_boot(host, name):
         return False
     return host.ask(property_query(name, STARTERS)).out.split() in (["disabled"], ["generated"])
 

@@ -17,12 +17,12 @@ from ...system.maintenance.abilities import lost_mounts, to_abilities
 from ...system.maintenance.paused import CONTAINER, MOUNT, SERVICE, Entry, Work
 from ...system.maintenance.unverified import saved_baseline
 from ...system.mounts import is_mounted, is_within, read_boot_mounts, read_manual_mounts, resolve_links
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.model import SYSTEMD_RUN_DIR
 from ...tenants.origins import LAUNCHERS
 from . import containers
 from .model import read_processes
 from .mounters import is_mounted_by_boot
-from .service_status import find_enabled
 
 IN_POD = " in a pod"
 
@@ -50,7 +50,7 @@ def _paths_of_services(host: Host, points: Collection[str]) -> dict[str, set[str
         opened = (*host.links_in(f"/proc/{process.pid}/fd"), host.link(f"/proc/{process.pid}/cwd") or "")
         if used := {path for path in opened if any(is_within(path, point) for point in points)}:
             paths.setdefault(process.service, set()).update(used)
-    return {name: paths[name] for name in find_enabled(host, sorted(paths))}
+    return {name: paths[name] for name in sorted(paths) if starts_at_boot(host, name)}
 
 
 def _points_of_pods(host: Host, points: Collection[str]) -> dict[str, set[str]]:

@@ -14,7 +14,7 @@ from ...nvidia.cdi.probe import FOLDER, missing_paths, vendor_specs
 from ...nvidia.cdi.spec import host_paths
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu_users import mig_nodes
-from ...system.systemd.probe import is_enabled_by_link
+from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.steps import control
 from ...units.container_toolkit.config import REFRESH_SERVICE
 
@@ -38,7 +38,7 @@ def read_spec(host: Host, unit: str) -> SiteSpec | None:
     else:
         nodes = {node for gpu in driver_gpus(host) if gpu.minor is not None for node in mig_nodes(host, gpu.minor)}
         is_current = nodes == {name for name in host_paths(spec) if name.startswith("/dev/nvidia-caps/")}
-    return SiteSpec(path, is_current, not path.startswith(FOLDER) and is_enabled_by_link(host, REFRESH_SERVICE))
+    return SiteSpec(path, is_current, not path.startswith(FOLDER) and starts_at_boot(host, REFRESH_SERVICE))
 
 
 def _plan(unit: str, spec: SiteSpec | None, history: History) -> Plan:

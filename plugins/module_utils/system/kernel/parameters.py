@@ -13,6 +13,8 @@ from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...errors import NotKnownYet, Unreadable
 from ...formats.text import shorten
+from ..systemd.boot import starts_at_boot
+from ..systemd.probe import has_unit
 
 PROC_SYS = "/proc/sys"
 NAME = re.compile(r"[A-Za-z0-9_-]+(?:[./][A-Za-z0-9_-]+)+")
@@ -216,29 +218,20 @@ def find_overrides(host: Host, paths: Collection[str], managed_file: str) -> tup
 
 def _ufw_file(host: Host) -> str:
     """Return the file that ufw applies at boot once it has loaded its rules, or ""."""
-    if not _is_wanted(host, "ufw") or _is_masked(host, "ufw"):
-        return ""
-    if _read_variable(host, "/etc/ufw/ufw.conf", "ENABLED") not in ("yes", "YES"):
+    is_on = _read_variable(host, "/etc/ufw/ufw.conf", "ENABLED") in ("yes", "YES")
+    if not (is_on and starts_at_boot(host, "ufw.service")):
         return ""
     return _read_variable(host, "/etc/default/ufw", "IPT_SYSCTL")
 
 
 def _starts_apport(host: Host) -> bool:
     """Only the init script of older releases honours /etc/default/apport."""
-    if not host.exists(APPORT) or _is_masked(host, "apport"):
+    if not host.exists(APPORT):
         return False
-    if _is_wanted(host, "apport"):
-        return True
+    if has_unit(host, "apport.service"):
+        return starts_at_boot(host, "apport.service")
     has_script = any(re.fullmatch(r"S\d+apport", name) for name in host.names("/etc/rc3.d"))
     return has_script and _read_variable(host, "/etc/default/apport", "enabled") in ("", "1")
-
-
-def _is_wanted(host: Host, service: str) -> bool:
-    return host.exists(f"/etc/systemd/system/multi-user.target.wants/{service}.service")
-
-
-def _is_masked(host: Host, service: str) -> bool:
-    return host.link(f"/etc/systemd/system/{service}.service") == "/dev/null"
 
 
 def _read_variable(host: Host, path: str, name: str) -> str:

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from ...engine.host import Host
 from ...errors import StepFailed
+from ..systemd.boot import starts_at_boot
 from ..systemd.model import SYSTEMD_RUN_DIR
-from ..systemd.probe import enablement_of, has_unit
 
 APT_TIMER = "apt-daily-upgrade.timer"
 APT_SETTINGS = ("apt-config", "dump", "--no-empty", "--format", "%f=%v%n", "APT::Periodic", "Unattended-Upgrade")
@@ -32,17 +32,13 @@ def find_upgrader(host: Host) -> Upgrader | None:
     """Return unattended-upgrades, dnf-automatic or SUSE's os-update if it is set to install upgrades."""
     if host.which("unattended-upgrade"):
         return _apt_upgrader(host)
-    if _is_enabled(host, "os-update.timer"):
+    if starts_at_boot(host, "os-update.timer"):
         return Upgrader("os-update", lambda _name: True)
     return _dnf_upgrader(host)
 
 
-def _is_enabled(host: Host, timer: str) -> bool:
-    return has_unit(host, timer) and enablement_of(host, timer).startswith("enabled")
-
-
 def _apt_upgrader(host: Host) -> Upgrader | None:
-    if host.exists(SYSTEMD_RUN_DIR) and not _is_enabled(host, APT_TIMER):  # without systemd, cron runs it
+    if host.exists(SYSTEMD_RUN_DIR) and not starts_at_boot(host, APT_TIMER):  # without systemd, cron runs it
         return None
     answer = host.ask(APT_SETTINGS)
     if answer.rc:
@@ -75,8 +71,10 @@ def _matches(patterns: list[str], name: str) -> bool:
 
 
 def _dnf_upgrader(host: Host) -> Upgrader | None:
-    always_installs = _is_enabled(host, "dnf-automatic-install.timer")
-    if not (always_installs or _is_enabled(host, "dnf-automatic.timer") or _is_enabled(host, "dnf5-automatic.timer")):
+    always_installs = starts_at_boot(host, "dnf-automatic-install.timer")
+    if not (
+        always_installs or starts_at_boot(host, "dnf-automatic.timer") or starts_at_boot(host, "dnf5-automatic.timer")
+    ):
         return None
     config = configparser.ConfigParser(interpolation=None, strict=False, allow_no_value=True)
     for path in ("/etc/dnf/dnf.conf", "/etc/dnf/dnf5-plugins/automatic.conf", "/etc/dnf/automatic.conf"):

@@ -20,6 +20,7 @@ SYSTEMD_RUN_DIR = "/run/systemd/system"  # exists if and only if systemd is PID 
 SYSTEM_STATE_QUERY = ("systemctl", "is-system-running")
 ADMIN_UNIT_DIR = "/etc/systemd/system"
 VENDOR_UNIT_DIR = "/usr/lib/systemd/system"
+GENERATED_DIR = "/run/systemd/generator"
 # The directories of administrators' and packages' units, in order of precedence.
 UNIT_DIRS = (ADMIN_UNIT_DIR, "/usr/local/lib/systemd/system", VENDOR_UNIT_DIR, "/lib/systemd/system")
 ACTIVE_STATES = ("active", "reloading", "refreshing")

@@ -14,6 +14,7 @@ from ...errors import StepFailed
 from .model import (
     ACTIVE_STATES,
     ADMIN_UNIT_DIR,
+    GENERATED_DIR,
     PROBED_SERVICES,
     SYSTEMD_RUN_DIR,
     UNIT_DIRS,
@@ -37,7 +38,7 @@ DIRS_AFTER_ETC = (
     "/etc/systemd/system.attached",
     "/run/systemd/system",
     "/run/systemd/system.attached",
-    "/run/systemd/generator",
+    GENERATED_DIR,
 )
 TRANSIENT_DIR = "/run/systemd/transient"
 USUAL_TARGETS = {"service": "multi-user.target", "socket": "sockets.target", "timer": "timers.target"}
@@ -99,18 +100,13 @@ def is_active(host: Host, name: str) -> bool:
     return host.exists(SYSTEMD_RUN_DIR) and unit_state(host, name) in ACTIVE_STATES
 
 
-def is_enabled(host: Host, name: str) -> bool:
-    """Whether a unit is installed and starts at the next boot."""
-    return has_unit(host, name) and enablement_of(host, name) == "enabled"
-
-
 def enablement_of(host: Host, name: str) -> str:
     """Return the output of is-enabled for an installed unit: enabled, disabled, static, masked ..."""
     query = enabled_query(name)
     if host.predicts_output(query):
         return host.ask(query).out.strip()
 
-    if is_enabled_by_link(host, name):
+    if _has_usual_link(host, name):
         return "enabled"
     return host.ask(query).out.strip()
 
@@ -155,11 +151,8 @@ def needs_reload(host: Host, name: str) -> bool:
     return _show(host, name)[NEED_RELOAD] == "yes"
 
 
-def is_enabled_by_link(host: Host, name: str) -> bool:
-    """Whether files alone prove that a unit is enabled: it has its own file, and the usual link in /etc.
-
-    False is inconclusive: the caller must query systemd.
-    """
+def _has_usual_link(host: Host, name: str) -> bool:
+    """Whether files alone prove that is-enabled prints "enabled": the unit has its own file, and the usual link."""
     target = USUAL_TARGETS.get(name.rpartition(".")[2], "")
     if not target or host.link(f"{ADMIN_UNIT_DIR}/{target}.wants/{name}") is None:
         return False

@@ -25,7 +25,7 @@ from ...nvidia.mig.layout_syntax import EMPTY, MIG_OFF, Layout
 from ...nvidia.site_commands import MIG_OPTION, read_site_commands
 from ...system.kubernetes.kubelet import DEVICE_PLUGINS
 from ...system.processes import list_pids, read_command, read_name
-from ...system.systemd.probe import is_enabled_by_link
+from ...system.systemd.boot import starts_at_boot
 from ...tenants.account import read_tenants
 from ...tenants.model import Kind, Tenant, ids_of
 from ...tenants.waivers import Waivers, read_waivers
@@ -165,7 +165,7 @@ def _offered_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
 def _listed_whole(host: Host, uuids: list[str]) -> tuple[str, ...]:
     """Only the usual paths are read, because asking systemd for slurmd's would cost each pass a process."""
     path = next(filter(host.exists, GRES_CONFS), "")
-    if not path or host.exists(SLURM_GRES) or not is_enabled_by_link(host, "slurmd.service"):
+    if not path or host.exists(SLURM_GRES) or not starts_at_boot(host, "slurmd.service"):
         return ()
     from ...system.slurm.conf import conf_lines, in_hostlist, line_fields  # only for a Slurm node
 
@@ -228,7 +228,7 @@ def read_boot_conflicts(host: Host, manages_all_gpus: bool) -> tuple[str, ...]:
     """Describe each service or script of the site that applies a MIG layout at boot."""
     paths = {command.path for command in read_site_commands(host, manages_all_gpus) if MIG_OPTION.search(command.line)}
     fixes = dict.fromkeys(sorted(paths), "remove its MIG commands")
-    if deferred(is_enabled_by_link, host, MIG_MANAGER) is True:
+    if deferred(starts_at_boot, host, MIG_MANAGER) is True:
         fixes[MIG_MANAGER] = f"run systemctl disable {MIG_MANAGER}"
     return tuple(
         f"{name} applies its own MIG layout at each boot. For bcd to manage the layout, {fix}, and converge before the "

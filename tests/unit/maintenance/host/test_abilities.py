@@ -104,6 +104,7 @@ def test_a_gpu_must_join_the_fabric_again(host):
 
 
 def test_only_an_enabled_service_must_return_and_it_may_open_its_gpu_later(host):
+    host.put("/etc/systemd/system/ollama.service", "[Service]\n")
     host.links["/etc/systemd/system/default.target.wants/ollama.service"] = "../ollama.service"
     start_process(host, 70, "ollama", "/dev/nvidia0", cgroup="/system.slice/ollama.service")
     start_process(host, 71, "python3", "/dev/nvidia0", cgroup="/system.slice/run-u7.service")

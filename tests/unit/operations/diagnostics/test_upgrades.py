@@ -197,5 +197,6 @@ def test_an_invalid_blacklist_is_named(host):
 )
 def test_rpm_upgraders(timer, state, config, expected):
     files = {f"/usr/lib/systemd/system/{timer}.timer": "[Timer]\n", "/etc/dnf/automatic.conf": config}
-    upgrader = find_upgrader(FakeHost(files, {"systemctl": lambda _host, _argv: Answer(0, state)}))
+    link = {f"/etc/systemd/system/timers.target.wants/{timer}.timer": f"/usr/lib/systemd/system/{timer}.timer"}
+    upgrader = find_upgrader(FakeHost(files, links=link if state == "enabled" else {}))
     assert (upgrader and upgrader.may_upgrade("nvidia-driver")) is expected

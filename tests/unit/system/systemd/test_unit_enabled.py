@@ -10,7 +10,6 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.system.systemd.probe import (
     enablement_of,
-    is_enabled_by_link,
 )
 from tests.unit.fakes.fake_host import FakeHost
 
@@ -38,8 +37,8 @@ def test_the_usual_link_needs_no_query() -> None:
 @pytest.mark.parametrize(("name", "target"), [("x.socket", "sockets.target"), ("x.timer", "timers.target")])
 def test_sockets_and_timers_use_their_own_targets(name: str, target: str) -> None:
     host = FakeHost({f"{ETC}/{name}": UNIT}, links={f"{ETC}/{target}.wants/{name}": f"{ETC}/{name}"})
-    assert is_enabled_by_link(host, name)
-    assert not is_enabled_by_link(host, name.replace("x", "y"))
+    assert enablement_of(host, name) == "enabled"
+    assert host.asked == []
 
 
 # What systemctl(1) tells of each, in its table of is-enabled: masked, masked-runtime, alias, transient, generated ...

@@ -25,7 +25,12 @@ UFW = {
     "/etc/ufw/sysctl.conf": "net/ipv4/conf/all/log_martians=0\n",
 }
 PROGRAM = {"/usr/share/apport/apport": ""}
-APPORT = {**PROGRAM, f"{WANTS}/apport.service": "", "/etc/default/apport": "enabled=0\n"}
+APPORT = {
+    **PROGRAM,
+    "/usr/lib/systemd/system/apport.service": "",
+    f"{WANTS}/apport.service": "",
+    "/etc/default/apport": "enabled=0\n",
+}
 INIT_SCRIPT = {**PROGRAM, "/etc/rc3.d/S01apport": "", "/etc/default/apport": "enabled=1\n"}
 
 

@@ -48,6 +48,7 @@ options:
       - With O(state=drained), let jobs finish within O(timeout) and evict only the other pods. V(false) evicts both.
       - A job is a pod of a Job, another pod whose C(restartPolicy) is C(Never) or C(OnFailure), or a pod without a
         controller. One that starts despite the cordon is waited for too. Longhorn's instance manager is not a job.
+      - Any pod is a job while it runs a training launcher, a notebook cell, or a user's program that works (RV(work)).
       - To keep the Node cordoned through a long wait, repeat O(state=cordoned) until RV(jobs) is empty, and then drain.
     type: bool
     default: true
@@ -55,6 +56,7 @@ options:
   servers:
     description:
       - The pods that are no jobs, as shell patterns of C(namespace/name). A pattern without a slash matches no pod.
+      - A pattern such as C(process:main.py) names a program that makes no pod a job.
       - The label C(bcd.dev/workload=server) declares a pod too. With any other value, it makes the pod a job.
     type: list
     elements: str
@@ -154,6 +156,13 @@ declared_jobs:
   elements: str
   sample: ["default/queue-0"]
   version_added: 1.5.0
+work:
+  description: The programs that make a controller's pod one of RV(jobs). Null if the pods cannot be listed.
+  returned: always
+  type: list
+  elements: str
+  sample: ["torchrun in pod team/lab-0 (process 4242 of user 1000 looks like a training run)"]
+  version_added: 3.0.0
 possible_servers:
   description: Patterns for O(servers) of the other RV(jobs), except a Job's pods. Null if the pods cannot be listed.
   returned: always

@@ -12,10 +12,11 @@ from typing import Any
 
 from ..engine.settings import Field
 from .option_records import argument_spec
-from .options import ASSIGNMENT, HoldsOptions, SectionOptions
+from .options import ASSIGNMENT, DECLARATIONS, HoldsOptions, SectionOptions
 
 SECTION_OPTIONS = argument_spec(SectionOptions)  # host_section and host_plan
 PRIVATE_SECTION_OPTIONS = argument_spec(SectionOptions, private=True)
+DECLARATION_OPTIONS = {name: PRIVATE_SECTION_OPTIONS[name] for name in DECLARATIONS}  # private, of every unit's module
 SECTION_RULES: dict[str, Any] = {
     "mutually_exclusive": [["units", "wire_units"]],
     "required_one_of": [["units", "wire_units", "signed_spec"]],

@@ -21,6 +21,8 @@ Entries = Optional[Sequence[Mapping[str, Any]]]
 
 ANY_DISRUPTION: Limit = "gpu"
 PRIVATE = Option(private=True)
+Patterns = Annotated[Optional[Sequence[str]], PRIVATE]
+DECLARATIONS = ("servers", "jobs", "ignore_lost")
 
 WIRE_UNIT = {"unit": {"type": "str", "required": True}, "settings": {"type": "raw", "required": True}}
 ASSIGNMENT: dict[str, dict[str, Any]] = {
@@ -108,6 +110,11 @@ class SectionOptions(NamedTuple):
     # By unit, a list of partial settings. Their entries go unless the section lists them. Null selects a whole key.
     removed_settings: Annotated[Optional[Mapping[str, Any]], PRIVATE] = None
     planned_releases: Annotated[Optional[Sequence[str]], PRIVATE] = None
+    # For `reboot_now`, the variables bcd_maintenance_* of these names. Maintenance itself asks when it is time.
+    servers: Patterns = None
+    jobs: Patterns = None
+    ignore_lost: Patterns = None
+    finds_work: Annotated[bool, PRIVATE] = True
     origin: Origin = Origin.OPERATOR
 
     @property
@@ -165,3 +172,6 @@ class SingleUnitRequest(NamedTuple):
     exclusive: Optional[bool] = None
     remove: bool = False
     spare_driver: Optional[bool] = None
+    servers: Patterns = None  # these three as for a section
+    jobs: Patterns = None
+    ignore_lost: Patterns = None

@@ -151,6 +151,9 @@ class CachedHost(Host):
     def time(self) -> int:
         return self._real.time()
 
+    def live(self) -> Host:
+        return self._real.live()
+
     # Changes
 
     def sleep(self, seconds: float) -> None:

@@ -189,6 +189,10 @@ class Host:
         """Return the Unix time, in seconds."""
         return int(time.time())
 
+    def live(self) -> Host:
+        """Return the machine behind any cache or prediction, for readings that are some time apart."""
+        return self
+
     def sleep(self, seconds: float) -> None:
         """Wait. Going through the host lets check mode and tests skip the wait."""
         time.sleep(seconds)

@@ -180,6 +180,9 @@ class PredictedHost(Host):
     def time(self) -> int:
         return self._real.time()
 
+    def live(self) -> Host:
+        return self._real.live()
+
     def sleep(self, seconds: float) -> None:
         """Return at once: waiting cannot change a prediction."""
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from ansible.module_utils.basic import AnsibleModule
 
+from ..converge.module_options import DECLARATION_OPTIONS
 from ..converge.notices import describe_result
 from ..converge.result import as_valid_utf8
 from ..engine.plan import Unit
@@ -53,7 +54,7 @@ def run_unit(unit: Unit, argument_spec: dict[str, Any]) -> None:
 
     The module passes the unit itself, because importing the registry here would ship every unit with each module.
     """
-    module = create_module(argument_spec)
+    module = create_module(argument_spec, DECLARATION_OPTIONS)
     exit_with(module, module_result(unit.name, lambda _name: unit, module.params, module.check_mode))
 
 

@@ -14,13 +14,13 @@ from ..engine.lock import host_lock
 from ..errors import BcdError, StepFailed
 from ..formats.pci_address import normalize_pci_address
 from ..nvidia.driver import library_version, loaded_driver
-from ..operations.clients.declarations import Declarations
 from ..operations.clients.servers import find_servers
 from ..operations.clients.storage import find_manual_mounts
 from ..operations.diagnostics.verify.checks import count_gpus, read_bus
 from ..operations.diagnostics.verify.run import Options, verify
 from ..operations.diagnostics.verify.training import Expected, fails
 from ..system.maintenance import unverified
+from ..system.maintenance.declarations import Declarations
 from ..system.maintenance.unverified import Baseline, failed_tests
 from .abilities import read_abilities
 from .losses import read_workloads

@@ -24,11 +24,11 @@ from ..nvidia.packages.waiting_kernel import waiting_kernel
 from ..nvidia.site_commands import find_tuning_files
 from ..operations.clients.addresses import find_proxies
 from ..operations.clients.bystanders import find_running
-from ..operations.clients.declarations import Declarations
+from ..operations.clients.guests import find_guests
 from ..operations.clients.model import Selection
 from ..operations.clients.pause import find_clients
-from ..operations.clients.storage import mounts_lost_by_reboot
-from ..operations.clients.work import find_guests, find_work
+from ..operations.clients.pod_work import find_pod_work
+from ..operations.clients.work import WorkSurvey
 from ..operations.diagnostics.info import FactContext, FactReader, info_result, inventory
 from ..system.boot.reboot_causes import newest_kernel, reboot_causes
 from ..system.distribution import distribution
@@ -37,6 +37,7 @@ from ..system.kubernetes.memory_manager import find_static_state
 from ..system.kubernetes.node import jobs, with_declarations
 from ..system.kubernetes.probe import find_cluster, pods
 from ..system.maintenance import early_kernel, kept_drain, patch_record, patch_watch, pool_notes, unverified
+from ..system.maintenance.declarations import Declarations
 from ..system.maintenance.paused import read_pause
 from ..system.maintenance.rollout_plan import read_mark
 from ..system.maintenance.rollout_record import read_record
@@ -98,13 +99,16 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "clients": lambda context: [client._asdict() for client in find_clients(context.host, selection)],
         "containers": lambda context: [it._asdict() for it in find_running(context.host, selection.declarations)],
         "proxies": lambda context: [it._asdict() for it in find_proxies(context.host)],
-        "work": lambda context: [
-            it._asdict()
-            for it in (*find_work(context.host, selection.declarations), *mounts_lost_by_reboot(context.host))
-        ],
+        "work": lambda context: read_work(context.host, selection.declarations, samples=False),
+        "needs_sample": lambda context: WorkSurvey(context.host, selection.declarations).needs_sample,
         "guests": lambda context: [it._asdict() for it in find_guests(context.host)],
         "paused": lambda context: read_pause(context.host).names(),
     }
+
+
+def read_work(host: Host, declarations: Declarations, *, samples: bool) -> list[dict[str, Any]]:
+    """Return the fact `work`. Only with a sample does it have the programs that are jobs because they work."""
+    return [work._asdict() for work in WorkSurvey(host, declarations).find_work(samples=samples)]
 
 
 def _health_readers() -> dict[str, FactReader]:
@@ -143,7 +147,8 @@ def _packages_digest(host: Host) -> str:
 def _has_job_pods(context: FactContext, declarations: Declarations) -> bool:
     member = find_cluster(context.host, find_kubelet(context.host))
     listed = pods(context.host, member) if member else ()
-    return bool(jobs(with_declarations(listed, declarations.servers, declarations.jobs)))
+    has_jobs = jobs(with_declarations(listed, *declarations))
+    return bool(has_jobs or find_pod_work(context.host, listed, declarations, samples=False))
 
 
 def _mig_returns_at_boot(host: Host) -> bool | None:

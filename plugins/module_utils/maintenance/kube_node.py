@@ -13,11 +13,13 @@ from typing import Any
 from ..converge.result import failed_outcome, render
 from ..converge.session import open_host
 from ..engine import host as machine
+from ..engine.cached_host import CachedHost
 from ..engine.outcome import Pending
 from ..engine.plan import History
 from ..engine.reconcile import Goal, converge
 from ..errors import BcdError, StepFailed
 from ..formats.text import join_first
+from ..operations.clients.pod_work import find_pod_work
 from ..system.kubernetes.cordon import (
     DRAINED,
     NAME,
@@ -30,32 +32,39 @@ from ..system.kubernetes.cordon import (
     check,
     read_cordon_record,
 )
-from ..system.kubernetes.kubelet import find_kubelet
+from ..system.kubernetes.kubelet import find_kubelet, pod_cgroups
 from ..system.kubernetes.node import names, possible_servers
 from ..system.kubernetes.probe import find_cluster, pods
+from ..system.maintenance.declarations import Declarations
+from ..system.maintenance.paused import Work
 from .undrained import fail_undrained
 
 NEEDS_ROOT = "kube-node: Only root can read the kubelet's credentials. Set become: true for this task."
 MAX_LISTED_PODS = 10
+LISTS = ("jobs", "declared_jobs", "possible_servers", "pods", "work")
 
 
 def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     """Return the module's result. The helper has no request for this, so it needs root."""
 
     settings = {name: params.get(name) for name in Settings._fields}
+    work: dict[str, Work] = {}
     try:
         if not check_mode and machine.open_machine().uid() != 0:
             raise StepFailed(NEEDS_ROOT, retryable=False)
+        if params["state"] != SCHEDULABLE:
+            work = _find_work(machine.open_machine(), check(settings))
+            settings["at_work"] = list(work)
         with open_host(check_mode, NAME, outside=True) as (host, records):
             outcome = converge(Goal(UNIT, settings), host, records)
     except BcdError as error:
         outcome = failed_outcome(NAME, error)
     known: list[str] | None = [] if "node" in outcome.extra_results else None  # without a Node, the host has no pods
-    listed: dict[str, list[str] | None] = dict.fromkeys(("jobs", "declared_jobs", "possible_servers", "pods"), known)
+    listed: dict[str, list[str] | None] = dict.fromkeys(LISTS, known)
     listed["rejected_pods"] = []
     if outcome.extra_results.get("node"):
         try:
-            listed, wait = _list_pods(machine.open_machine(), check(settings))
+            listed, wait = _list_pods(machine.open_machine(), check(settings), work)
         except BcdError as error:
             listed = dict.fromkeys(listed)
             wait = error.message
@@ -74,7 +83,22 @@ def node_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
     return result
 
 
-def _list_pods(host: machine.Host, settings: Settings) -> tuple[dict[str, list[str] | None], str]:
+def _find_work(real: machine.Host, settings: Settings) -> dict[str, Work]:
+    """Return the jobs in the pods that a drain would evict."""
+    host = CachedHost(real)
+    if not (settings.wait_for_jobs and pod_cgroups(host)):
+        return {}
+    try:
+        member = find_cluster(host, find_kubelet(host))
+        listed = pods(host, member) if member else ()
+    except BcdError:  # the unit reports that
+        return {}
+    return find_pod_work(host, listed, Declarations(settings.servers, settings.jobs), samples=True)
+
+
+def _list_pods(
+    host: machine.Host, settings: Settings, work: Mapping[str, Work]
+) -> tuple[dict[str, list[str] | None], str]:
     """Return the result's lists of pods, and why that of the rejected ones may still grow. Raises BcdError.
 
     After a boot, a pod keeps its old status for some seconds, whether the kubelet has admitted it or not.
@@ -93,5 +117,8 @@ def _list_pods(host: machine.Host, settings: Settings) -> tuple[dict[str, list[s
         "pods": awaited_pods(settings, State(record=read_cordon_record(host), pods=listed), History()),
     }
     lists: dict[str, list[str] | None] = {key: [pod.name for pod in group] for key, group in groups.items()}
-    lists["possible_servers"] = sorted({pod.pattern for pod in possible_servers(jobs)})
+    lists["possible_servers"] = sorted(
+        {work[pod.uid].server if pod.uid in work else pod.pattern for pod in possible_servers(jobs)} - {""}
+    )
+    lists["work"] = [job.describe() for job in work.values()]
     return lists, wait if unsettled else ""

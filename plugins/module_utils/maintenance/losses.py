@@ -13,8 +13,8 @@ from ..engine.host import Host
 from ..engine.polling import poll
 from ..operations.clients import servers
 from ..operations.clients.bystanders import find_running
-from ..operations.clients.declarations import Declarations
 from ..operations.clients.failures import find_failed
+from ..operations.clients.guests import find_guests
 from ..operations.clients.model import read_processes
 from ..operations.clients.readiness import read_status
 from ..operations.clients.service_status import (
@@ -24,9 +24,9 @@ from ..operations.clients.service_status import (
     rests_between_runs,
 )
 from ..operations.clients.stability import CRASHES, POLL_SECONDS, ReadinessTimeouts, await_stable
-from ..operations.clients.work import find_guests
 from ..system.maintenance import unverified
 from ..system.maintenance.abilities import Loss
+from ..system.maintenance.declarations import Declarations
 from ..system.maintenance.paused import CONTAINER, SERVICE, Entry
 from ..system.maintenance.unverified import Baseline, Workloads
 from ..system.systemd.boot import starts_at_boot

@@ -88,6 +88,13 @@ def probe(host: Host, selection: Fields | None = None, **extras: bool) -> Fields
     return probe_host(CachedHost(host), selection_of(**selection or {}), **extras)
 
 
+def sample_work(host: Host, declarations: Fields) -> Fields:
+    from ..system.maintenance.declarations import Declarations
+    from .facts import read_work
+
+    return {"work": read_work(CachedHost(host), Declarations(**declarations), samples=True)}
+
+
 def read_applied(host: Host) -> Fields:
     return {"applied": StateFiles(host).applied()}
 
@@ -159,6 +166,7 @@ def preview_rollout(_host: Host, state: str, options: Fields) -> Fields:
 # These are answered in check mode too.
 QUERIES = _by_name(
     probe,
+    sample_work,
     read_applied,
     read_spec_units,
     forecast_gres,
@@ -250,7 +258,7 @@ RECORDS = _by_name(
 def save_baseline(
     host: Host, *, tests_gpus: bool, spared: list[str], units: list[str], gpu_test: Fields, declarations: Fields
 ) -> Fields:
-    from ..operations.clients.declarations import Declarations
+    from ..system.maintenance.declarations import Declarations
     from .baseline import add_baseline
 
     return add_baseline(

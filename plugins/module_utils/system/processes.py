@@ -176,12 +176,15 @@ def read_identity(host: Host, pid: Pid) -> Identity:
     )
 
 
-def read_moved_bytes(host: Host, pid: Pid) -> int:
-    """Return what a process has read or written, whichever is more, with the children that it has waited for."""
-    with suppress(Unreadable):  # a zombie's file is closed even to root
-        counts = re.findall(r"(?m)^(?:[rw]char|(?:read|write)_bytes): (\d+)", host.read(f"/proc/{pid}/io") or "")
-        return max(map(int, counts), default=0)
-    return 0
+def read_io(host: Host, pid: Pid) -> dict[str, int]:
+    """Return a process's counts of bytes, with those of the children that it has waited for.
+
+    rchar and wchar grow when a call returns, and read_bytes and write_bytes as a disk is used, even by a long call.
+    """
+    with suppress(Unreadable):  # only root may read those of other users
+        counts = re.findall(r"(?m)^([rw]char|read_bytes|write_bytes): (\d+)", host.read(f"/proc/{pid}/io") or "")
+        return {name: int(count) for name, count in counts}
+    return {}
 
 
 def read_age(host: Host, pid: Pid) -> float:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ansible.module_utils.parsing.convert_bool import boolean
 
+from ...module_utils.converge.options import DECLARATIONS
 from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.formats.coercion import to_list
 from ...module_utils.formats.text import join_words
@@ -29,6 +30,8 @@ MODULE_ONLY = (
     "complete",
     "node_spec",
     "planned_releases",
+    "finds_work",
+    *DECLARATIONS,
     *WRITER_OPTIONS,
 )
 

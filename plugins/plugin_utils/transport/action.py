@@ -32,7 +32,7 @@ from ..ansible_internals.actions import has_own_module_runner, has_posix_shell
 from ..templates import is_plain
 from .batch import Batch
 from .commands import CAN_RECEIVE, cache_name, run_kept_program, run_sent_program
-from .module_action import ModuleAction
+from .module_action import ModuleAction, target_variables
 from .program import program, program_digest
 from .progress import SSH_ARGUMENTS
 from .request import Call, Request, answer_lines, encode_request, may_have_started, task_result
@@ -170,12 +170,6 @@ def add_warnings(result: dict[str, Any], warnings: Sequence[str]) -> dict[str, A
         for warning in warnings:
             Display().warning(warning)
     return {**result, "warnings": [*result.get("warnings", ()), *warnings]} if warnings else result
-
-
-def target_variables(delegate: str | None, task_vars: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the variables of the host on which a task runs."""
-    delegated: Mapping[str, Any] | None = (task_vars.get("ansible_delegated_vars") or {}).get(delegate)
-    return delegated or task_vars
 
 
 def allows_program(value: Any) -> bool:

@@ -12,9 +12,12 @@ from typing import Any
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
+from ...module_utils.converge.module_options import DECLARATION_OPTIONS
+from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC, TASK_IS_PRIVATE
 from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
+from ..roles.declarations import read_declarations
 from ..roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
 from ..templates import HAS_TRUST_TAGS, as_data
 from ..terminal.changes import describe_changes, describe_dropped_units
@@ -26,6 +29,7 @@ from .progress import showing_progress
 from .request import Call
 
 READ_ONLY_MODULES = ("_gather", "gpu_verify", "host_doctor", "host_info", "host_plan", "host_status")
+PASS_MODULES = ("host_plan", "host_section", *(unit.replace("-", "_") for unit in ORDER))
 SHOWN_KEYS = ("msg", "warnings", "lines", "errors")
 
 
@@ -86,11 +90,24 @@ class ModuleAction(ActionBase):
         """Return the result of a call, and print its slow steps meanwhile."""
         if self._refusal and not self._only_reads(call):
             raise self._refusal
+        call = self._with_declarations(call, task_vars)
         has_steps = call.module == "gpu_verify" or not self._only_reads(call)
         if not has_steps or wrap_async or self._task.no_log:
             return self._send_call(call, task_vars, wrap_async)
         with showing_progress(self._connection, self._task.delegate_to or task_vars.get("inventory_hostname", "")):
             return self._send_call(call, task_vars, wrap_async)
+
+    def _with_declarations(self, call: Call, task_vars: Mapping[str, Any]) -> Call:
+        """Add the host's servers and jobs to a call whose result has `reboot_now`."""
+        if call.module not in PASS_MODULES or call.args.get("finds_work") is False:
+            return call
+        values = target_variables(self._task.delegate_to, task_vars)
+        templar = self._templar if values is task_vars else self._templar.copy_with_new_env(available_variables=values)
+        declared = read_declarations(Variables(values, templar))
+        if not declared:
+            return call
+        options = {**call.options, **DECLARATION_OPTIONS}
+        return call._replace(args={**call.args, **declared}, options=options, is_private=True)
 
     def _send_call(self, call: Call, task_vars: dict[str, Any], wrap_async: bool) -> Any:
         """Return the result of a module."""
@@ -157,3 +174,9 @@ def _repeat_wrapped_commands(host: str, warnings: list[str]) -> None:
     commands = (command for warning in warnings for command in find_playbook_commands(warning))
     for command in dict.fromkeys(commands):
         Display().display(f"{host}: To copy the command of the warning below: {command}", stderr=True)
+
+
+def target_variables(delegate: str | None, task_vars: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the variables of the host on which a task runs."""
+    delegated: Mapping[str, Any] | None = (task_vars.get("ansible_delegated_vars") or {}).get(delegate)
+    return delegated or task_vars

@@ -23,7 +23,8 @@ from ..fleet.sources import missed_fleet
 from ..roles.units import read_layers
 from ..templates import as_template
 from ..variables import Variables
-from .action import ProgramAction, target_variables
+from .action import ProgramAction
+from .module_action import target_variables
 from .request import Call
 
 if TYPE_CHECKING:

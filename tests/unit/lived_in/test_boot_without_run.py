@@ -173,3 +173,22 @@ def test_the_state_of_the_default_memory_manager_stays(host, site):
     run = site.run("patch")
     assert MEMORY_STATE not in run.printed
     assert host.exists(MEMORY_STATE)
+
+
+@on("docker")
+@pytest.mark.usefixtures("server")
+@pytest.mark.parametrize("boots", [True, False])
+def test_a_service_that_was_disabled_after_a_killed_run_stays_stopped(host, site, boots):
+    site.run("patch", hook=after("pause_clients", kill), servers="ollama")
+    host.play(("systemctl", "disable", "ollama.service"))
+    if boots:
+        host.boot()
+        host.idle()
+        assert "vllm" in host.pids
+        assert "ollama" not in host.pids
+
+    assert not site.run("patch").has_failed
+    assert "ollama" not in host.pids
+    assert own_files(host) == []
+    host.play(("systemctl", "start", "ollama.service"))
+    assert "ollama" in host.pids

@@ -54,6 +54,7 @@ def test_a_database_that_fails_after_the_patch_stops_its_pool(host, monkeypatch,
 
 def test_a_part_of_an_enabled_service_counts(host, site):
     host.services.add(CLUSTER, f"[Unit]\nPartOf={DATABASE}\n{IDLE}")
+    host.links[f"/run/systemd/generator/{DATABASE}.wants/{CLUSTER}"] = CLUSTER  # as Debian's generator does
     host.services.start(CLUSTER)
     add(host, f"/system.slice/system-postgresql.slice/{CLUSTER}", "postgres")
     assert f"{CLUSTER} has failed" in site.run("patch", hook=failing(host, CLUSTER)).stats["failed"][NAME]

@@ -117,7 +117,7 @@ def test_an_idle_desktop_reboots(admin):
 @on("docker")
 def test_a_pass_without_a_reboot_looks_for_no_work(admin, monkeypatch):
     searches = []
-    monkeypatch.setattr(running, "find_running_work", lambda host: searches.append(host) or [])
+    monkeypatch.setattr(running, "find_running_work", lambda host, *_given: searches.append(host) or [])
     admin.converge({"sysctl": {"vm.swappiness": 1}})
     assert searches == []
     admin.converge(ARGUMENT)

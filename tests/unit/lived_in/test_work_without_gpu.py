@@ -140,7 +140,7 @@ def test_a_server_with_vllm_editors_and_a_mount_needs_no_option(host, site, job)
 def test_a_server_on_ray_is_rebooted_with_the_printed_declaration(host, site):
     bench(host, "ray start --head --block", "/opt/ray/raylet", gpu="", container={"restart": "always"})
     run_job = patch(site)
-    assert "name its container or service in bcd_patch_servers" in run_job().stats["left_out"][NAME]
+    assert 'bcd_patch_servers: ["bench"]' in run_job().stats["left_out"][NAME]
     assert_done(run_job(bcd_patch_servers="bench"))
 
 

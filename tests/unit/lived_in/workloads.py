@@ -126,6 +126,23 @@ def add(host, cgroup, command, parent=1, session=1, started=1):
     return pid
 
 
+def keep_busy(host, pid, cores=1.0, megabytes=0):
+    """Let the process's counters grow with the host's time, as proc(5) describes them."""
+    sleep = host.sleep
+
+    def work(seconds):
+        sleep(seconds)
+        if stat := host.text(f"/proc/{pid}/stat"):
+            fields = stat.split()
+            fields[13] = str(int(fields[13]) + round(cores * seconds * 100))
+            host.put(f"/proc/{pid}/stat", " ".join(fields))
+            host.put(f"/proc/{pid}/io", f"rchar: 0\nwchar: {int(megabytes * 1e6 * host.now)}\n")
+
+    host.put(f"/proc/{pid}/io", f"rchar: 0\nwchar: {int(megabytes * 1e6 * host.now)}\n")
+    host.sleep = work
+    return pid
+
+
 def bench(host, first, *commands, gpu="1", by_exec=False, call=BETWEEN_CELLS, container=(), **status):
     """Start a container in which each command is the child of the one before. Return the last PID."""
     cgroup = f"/system.slice/docker-{host.run_container('bench', 'first', '', gpu, **dict(container)).id}.scope"

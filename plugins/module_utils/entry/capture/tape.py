@@ -109,6 +109,9 @@ class TapeHost(Host):
     def time(self) -> Any:
         return self._value("time")
 
+    def sleep(self, seconds: float) -> None:
+        """Return at once: each query has one answer."""
+
     def ask(self, argv: tuple[str, ...], timeout: float = QUERY_TIMEOUT, stdin: str = "") -> Answer:
         """If the tape has a query of GPUs only with other fields, those that it lacks have no value."""
         key = json.dumps(("ask", argv, stdin))

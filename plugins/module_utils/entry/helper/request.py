@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Union
 
 from ...converge.node_spec.agreement import without_nulls
 from ...converge.option_records import from_params
-from ...converge.options import HoldsOptions, SectionOptions, SingleUnitRequest
+from ...converge.options import DECLARATIONS, HoldsOptions, SectionOptions, SingleUnitRequest
 from ...converge.policy import section_policy
 from ...engine.settings import strict
 from ...errors import Refused
@@ -199,6 +199,7 @@ def _build_request(fields: dict[str, Any]) -> Request:
             raise Refused(f"{op}: {name} is too long: use at most {MAX_NAME_LENGTH} characters.")
     if not 0 <= (fields.get("generation") or 0) <= MAX_GENERATION:
         raise Refused(f"{op}: Invalid generation {fields['generation']}: use 0 to {MAX_GENERATION}.")
+    _check_declarations(op, fields)
     if op == "host.unit":
         return _unit(fields)
     if op == "host.section":
@@ -236,6 +237,13 @@ def _check_lengths(op: str, fields: dict[str, Any], names: tuple[str, ...], limi
     for name in names:
         if len(fields.get(name) or ()) > limit:
             raise Refused(f"{op}: {name} has {len(fields[name])} entries, and the limit is {limit}.")
+
+
+def _check_declarations(op: str, fields: dict[str, Any]) -> None:
+    _check_lengths(op, fields, DECLARATIONS, MAX_ENTRIES)
+    for name in fields.keys() & DECLARATIONS:
+        if not all(isinstance(it, str) and len(it) <= MAX_NAME_LENGTH for it in fields[name] or ()):
+            raise Refused(f"{op}: Invalid {name}: use a list of names of at most {MAX_NAME_LENGTH} characters.")
 
 
 def _unit(fields: dict[str, Any]) -> UnitRequest:

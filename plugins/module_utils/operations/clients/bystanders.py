@@ -11,10 +11,10 @@ from ...engine.host import Host
 from ...holds.maintenance import unheld_devices
 from ...system import podman
 from ...system.docker import PACKAGE, SNAP, Container
+from ...system.maintenance.declarations import Declarations, has_invalid_label
 from ...system.maintenance.paused import BYSTANDER, CONTAINER, SERVER, Entry, Pause, Running
 from ...system.systemd.boot import starts_at_boot
 from . import containers
-from .declarations import Declarations, has_invalid_label
 from .jobs import ENDLESS, find_command_job, find_job, find_unknown_program
 from .model import CONMON, Process, has_gpu, read_processes
 from .readiness import listens
@@ -54,7 +54,7 @@ def find_running(host: Host, declarations: Declarations) -> list[Running]:
             running = running._replace(starts_over=_repeated_program(host, container, members))
         found.append(running._replace(starts_at_boot=_returns_at_boot(host, container), obstacle=obstacle, job=job))
     known = {container.id[:12] for container in of_root}
-    rootless = {it.container: it.user for it in processes if it.container and it.user and it.program != CONMON}
+    rootless = {it.container: it.manager for it in processes if it.container and it.manager and it.program != CONMON}
     for short_id, user in rootless.items():
         if short_id not in known:
             found.append(Running(f"{short_id} of user {user}", "", obstacle="only that user's services can start it"))

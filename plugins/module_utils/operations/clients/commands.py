@@ -26,7 +26,10 @@ def _program(names: str) -> re.Pattern[str]:
 LAUNCHERS = r"torchrun|torch\.distributed\.(run|launch)|deepspeed|accelerate|horovodrun|mpirun|raylet|axolotl[.\w]*"
 TRAINING_SCRIPT = r"[-.\w]*(?i:(?<!cons)train|fine_?tun)[-.\w]*\.(py|sh)"
 # This is searched in all arguments, because a launcher may come after a wrapper such as `conda run`.
-TRAINING = re.compile(rf"(^|[/\0])({LAUNCHERS}|{TRAINING_SCRIPT})(\0|$)|\0(\w+\.)*train(\0|$)")
+LAUNCHER = re.compile(rf"(^|[/\0])({LAUNCHERS})(\0|$)")
+# A word `train` counts only as Python's module, or as the subcommand of a script or a CLI: `ssh train` names a host.
+TRAIN_COMMAND = rf"^{DIRECTORY}(python[\d.]*\0{OPTIONS}([^\0]+\0)?|[-\w]+-cli\0)(\w+\.)*train(\0|$)"
+TRAINING = re.compile(rf"{LAUNCHER.pattern}|(^|[/\0]){TRAINING_SCRIPT}(\0|$)|{TRAIN_COMMAND}")
 
 CODE_SERVER = rf"{DIRECTORY}node\0{OPTIONS}[^\0]*/code-server"
 TERMINAL = re.compile(rf"{DIRECTORY}(rserver|sshd|tmux|SCREEN)|{CODE_SERVER}")
@@ -37,9 +40,20 @@ HELPER = re.compile(
     r"|.*\0-c\0from [.\w]+\.resource_tracker import "
 )
 VIEWER = _program(
-    r"top|htop|btop|watch|less|man|tail|journalctl|nvidia-smi|(docker|podman)([-\0]compose)?\0(exec|attach|logs|stats)"
+    r"[abh]?top|(bpy|if|io|nv|nvi)top|glances|gpustat|watch|less|man|tail|journalctl|nvidia-smi"
+    r"|(docker|podman)([-\0]compose)?\0(exec|attach|logs|stats)"
 )
-EDITOR = _program(r"[gn]?vim?(\.\w+)?|view|nano|pico|emacs[-\w]*|micro|hx|joe|mcedit|gedit|kate|code|sudoedit|git")
+EDITOR = _program(
+    r"[gn]?vim?(\.\w+)?|view|nano|pico|emacs[-\w]*|micro|hx|joe|mcedit|gedit|kate|code|sudoedit"
+    r"|\.(vscode|cursor)-server[^\0]*"
+)
+GIT = _program("git")
+ANSIBLE = re.compile(rf"{_program('ansible(-[a-z]+)?').pattern}|ssh: [^\0]* \[mux\]")  # with its shared connections
+ANY_SHELL = re.compile(rf"-?{DIRECTORY}({SHELLS})\0")
+# These only run the command in their arguments.
+RUNNER = re.compile(
+    rf"{DIRECTORY}({SHELLS})\0{OPTIONS}-\w*c\0|{_program('flock|time(out)?|xargs|uv|conda|poetry').pattern}"
+)
 PLACEHOLDER = _program(r"sleep\0(inf(inity)?|\d{5,}|\d+d)|tail(\0[^\0]+)*\0-[fF]")  # an entrypoint's last line
 PASSIVE = _program("|".join((SHELLS, "sleep", "tail", *INITS)))  # as a container's command, they only keep it running
 
@@ -72,7 +86,7 @@ def is_training(command: str) -> bool:
     """Return whether the command looks like a training run, and does not merely show its script or bear its name."""
     if not TRAINING.search(command):
         return False
-    return not any(pattern.match(command) for pattern in (EDITOR, VIEWER, HELPER, NOTEBOOK, NOTEBOOK_PART))
+    return not any(pattern.match(command) for pattern in (EDITOR, GIT, VIEWER, HELPER, NOTEBOOK, NOTEBOOK_PART))
 
 
 def is_session(command: str) -> bool:

@@ -19,11 +19,11 @@ from ...holds.maintenance import unheld_devices
 from ...nvidia.smi.client import listed_gpus
 from ...system import podman
 from ...system.docker import SNAP, Container, is_healthy, read_containers
+from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import CONTAINER, JOB, Client, Entry, advise_drain
 from ...system.processes import read_age, read_cgroup
 from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.steps import control
-from .declarations import Declarations
 from .jobs import find_job, may_be_server
 from .model import (
     CONMON,

@@ -147,7 +147,8 @@ def _training_words(command: str) -> set[str]:
     """Return the launchers and scripts in a command that suggest training. Servers run on Ray too."""
     if not is_training(command):
         return set()
-    return {word.rpartition("/")[2] for word in command.split("\0") if TRAINING.search(f"\0{word}")} - {"raylet"}
+    words = (word for word in command.split("\0") if TRAINING.search(f"python\0{word}"))
+    return {word.rpartition("/")[2] for word in words} - {"raylet"}
 
 
 def _trains_in_server(tree: Tree, process: Process, own_words: set[str]) -> bool:
@@ -245,7 +246,7 @@ def _is_idle(tree: Tree, process: Process) -> bool:
     if KERNEL.match(command):
         return _awaits_cell(tree.host, process.pid) and not _is_on_cpu(tree.host, process.pid)
     if SHELL.match(command):
-        return not _loops(tree, process)
+        return not loops(tree, process)
     parents = filter(tree.is_by_hand, tree.line(process)[1:])  # a container's own `tail` adopts anything
     return any(VIEWER.match(it) or NOTEBOOK_PART.match(it) for it in (command, *map(tree.command, parents)))
 
@@ -263,7 +264,7 @@ def _is_on_cpu(host: Host, pid: int) -> bool:
     return any(read_stat(host, f"{pid}/task/{it}").is_running for it in host.names(f"/proc/{pid}/task"))
 
 
-def _loops(tree: Tree, shell: Process) -> bool:
+def loops(tree: Tree, shell: Process) -> bool:
     """The commands of a loop may each be too short to be among the members."""
     children = (tree.host.read(f"/proc/{shell.pid}/task/{shell.pid}/children") or "").split()
     return _is_on_cpu(tree.host, shell.pid) or not all(tree.has_running(int(pid)) for pid in children)

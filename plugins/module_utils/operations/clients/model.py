@@ -14,16 +14,17 @@ from ...errors import BcdError
 from ...nvidia.clients import Role, is_among, is_service_program, programs_of
 from ...nvidia.containers import find_containers
 from ...nvidia.smi.client import compute_apps
+from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import Client
-from ...system.processes import list_pids, program_name, read_cgroup, read_stat
+from ...system.processes import Cgroup, list_pids, program_name, read_cgroup, read_stat
 from ...tenants.gpu_containers import INITS
 from ...tenants.survey import Survey
-from .declarations import Declarations
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
 LOOP_SECONDS = 120  # a workload that has restarted by itself within this time may be in a crash loop
 CUDA_NODE = "/dev/nvidia-uvm"
+CGROUP_FIELDS = ("service", "container", "pod", "manager", "login", "user_service", "scope", "is_of_slurm")
 
 
 class Selection(NamedTuple):
@@ -51,25 +52,30 @@ def selection_of(servers: Sequence[str] = (), jobs: Sequence[str] = (), **fields
 
 
 class Process(NamedTuple):
-    """A process with the service, the container (by its short ID) and the pod that it runs in, or ""."""
+    """A process, with the fields of its `Cgroup` and its use of GPUs."""
 
     pid: int
     parent: int
     session_id: int
     started: int
     program: str
-    service: str
-    container: str
-    pod: str
-    has_gpu: bool
-    has_node_open: bool
-    computes: bool
-    uses_cuda: bool  # also known while nvidia-smi fails
-    user: str = ""  # the UID under whose systemd it runs
-    login: str = ""  # the cgroup of its login, terminal or systemd-run --user, from the UID on
+    service: str = ""
+    container: str = ""
+    pod: str = ""
+    manager: str = ""
+    login: str = ""
     user_service: str = ""
     scope: str = ""
     is_of_slurm: bool = False
+    has_gpu: bool = False
+    has_node_open: bool = False
+    computes: bool = False
+    uses_cuda: bool = False  # also known while nvidia-smi fails
+
+    @property
+    def is_scheduled(self) -> bool:
+        """Whether it belongs to a scheduler, which a drain empties."""
+        return bool(self.pod or self.is_of_slurm)
 
 
 class WorkloadStatus(NamedTuple):
@@ -112,30 +118,28 @@ def read_processes(host: Host) -> list[Process]:
     for container in find_containers(host):
         if container.has_libraries or not container.sees_all:
             with_gpu.update(map(int, container.pids))
+    return [
+        process._replace(
+            has_gpu=process.pid in with_gpu,
+            has_node_open=process.pid in openers,
+            computes=process.pid in computing,
+            uses_cuda=process.pid in with_cuda,
+        )
+        for process in read_table(host)
+    ]
+
+
+def read_table(host: Host) -> list[Process]:
+    """Return all processes, as if the host had no GPU. Raises BcdError."""
     processes = []
+    places: dict[Cgroup, dict[str, Any]] = {}  # most processes share their cgroup
     for pid in list_pids(host):
         cgroup = read_cgroup(host, pid)
+        if cgroup not in places:
+            places[cgroup] = {name: getattr(cgroup, name) for name in CGROUP_FIELDS}
         stat = read_stat(host, pid)
-        process = Process(
-            pid=pid,
-            parent=stat.parent,
-            session_id=stat.session_id,
-            started=stat.started,
-            program=program_name(host, pid),
-            service=cgroup.service,
-            container=cgroup.container,
-            pod=cgroup.pod,
-            has_gpu=pid in with_gpu,
-            has_node_open=pid in openers,
-            computes=pid in computing,
-            uses_cuda=pid in with_cuda,
-            user=cgroup.manager,
-            login=cgroup.login,
-            user_service=cgroup.user_service,
-            scope=cgroup.scope,
-            is_of_slurm=cgroup.is_of_slurm,
-        )
-        processes.append(process)
+        program = program_name(host, pid)
+        processes.append(Process(pid, stat.parent, stat.session_id, stat.started, program, **places[cgroup]))
     return processes
 
 

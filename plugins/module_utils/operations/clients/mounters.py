@@ -24,14 +24,15 @@ MOUNTER = r"(?:mount|fuse|sshfs|s3fs|mergerfs|goofys)"
 def is_mounted_by_boot(host: Host, point: str) -> bool:
     """Return whether the last boot made the mount, or a service or cron is set up to. Raises BcdError."""
     command = re.compile(rf"{MOUNTER}.*[\s\"']{re.escape(point)}/?(?![^\s\"';&])")
-    if any(command.search(job) for job in _cron_jobs_at_boot(host)):
+    if any(command.search(job) for job in cron_jobs_at_boot(host)):
         return True
     if not host.exists(SYSTEMD_RUN_DIR):
         return False
     return _is_older_than_end_of_boot(host, point) or _has_service(host, command)
 
 
-def _cron_jobs_at_boot(host: Host) -> list[str]:
+def cron_jobs_at_boot(host: Host) -> list[str]:
+    """Return the lines of all crontabs that begin with @reboot."""
     paths = [f"{folder}/{name}" for folder in CRON_FOLDERS for name in host.names(folder)]
     jobs = []
     for path in ("/etc/crontab", *paths):
@@ -55,7 +56,7 @@ def _has_service(host: Host, command: re.Pattern[str]) -> bool:
     daemons = [process for process in read_processes(host) if command.search(_command_line(host, process.pid))]
     if any(daemon.user_service and not daemon.login for daemon in daemons):
         return True
-    services = {daemon.service for daemon in daemons if not (daemon.user or daemon.container)}
+    services = {daemon.service for daemon in daemons if not (daemon.manager or daemon.container)}
     return any(starts_at_boot(host, name) for name in services - {"", *NOT_MOUNTERS})
 
 

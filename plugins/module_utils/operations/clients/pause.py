@@ -22,6 +22,7 @@ from ...nvidia.smi.client import listed_gpus
 from ...system.maintenance.paused import (
     BYSTANDER,
     CONTAINER,
+    ENABLED,
     HOLD,
     LABEL,
     POD,
@@ -34,7 +35,8 @@ from ...system.maintenance.paused import (
     save_pause,
 )
 from ...system.maintenance.state import ROLLOUT
-from ...system.maintenance.unverified import read_unverified, saved_baseline
+from ...system.maintenance.unverified import forget_services, read_unverified, saved_baseline
+from ...system.systemd.boot import starts_at_boot
 from ...units.mig_layout.site import outdated_plugins
 from . import bystanders, compose, containers, holds, pods, resume_service, servers, services, storage
 from .addresses import Proxies, in_address_order, read_addresses
@@ -93,7 +95,7 @@ def pause_clients(
     new = [*found, *others]
     if others or _pauses_workloads(clients, selection):  # monitors alone are not worth a minute on each host
         new = _with_expectations(CachedHost(host), new, clients)
-    new = _with_starts_over(new, running)
+    new = [_with_enablement(host, entry) for entry in _with_starts_over(new, running)]
     addresses = read_addresses(host, clients).union(pause.addresses)
     pause = pause._replace(entries=_merge_entries(earlier.entries, new), addresses=tuple(sorted(addresses)))
     if pause != earlier:
@@ -148,6 +150,20 @@ def _with_starts_over(entries: Sequence[Entry], running: Sequence[Running]) -> l
     return [entry._replace(starts_over=repeated.get(entry.id)) for entry in entries]
 
 
+def _with_enablement(host: Host, entry: Entry) -> Entry:
+    return entry._replace(setting=ENABLED) if entry.kind == SERVICE and starts_at_boot(host, entry.name) else entry
+
+
+def _without_retired(host: Host, pause: Pause) -> Pause:
+    """Return the pause without the services that the site has disabled since. They stay stopped. Raises StepFailed."""
+    enabled = [entry for entry in pause.of_kind(SERVICE) if entry.setting == ENABLED]
+    retired = [entry for entry in enabled if not starts_at_boot(host, entry.name)]
+    for entry in retired:
+        services.allow_start(host, entry)
+    forget_services(host, [entry.name for entry in retired])
+    return pause._replace(entries=tuple(entry for entry in pause.entries if entry not in retired))
+
+
 def _await_stopped(host: Host, clients: Sequence[Client], found: Sequence[Entry]) -> None:
     """Wait until the paused clients have exited. Raises BcdError, also if one is started again."""
     pods.await_exit(host, [client for client in clients if client.pauses])
@@ -198,6 +214,7 @@ def end_pause(host: Host, timeouts: ReadinessTimeouts, *, is_reported: bool) -> 
     if not pause.entries:
         pods.end_outdated_plugins(host)
         return pause, []
+    pause = _without_retired(host, pause)
     proxies = Proxies(host, pause.addresses)
     errors = _restore_pods(host, pause)
     if kept := pause.of_kind(HOLD):

@@ -1,153 +1,130 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""The running work that a reboot without a drain would end. Jobs are recognized as in maintenance."""
+"""Name what a reboot without a drain would end, for `reboot_now`."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from functools import cached_property
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from typing import TypeVar
 
 from ...engine.host import Host
 from ...errors import BcdError, NotKnownYet
-from ...nvidia.driver import DRIVER
 from ...system.kubernetes import probe as kubernetes
 from ...system.kubernetes.kubelet import find_kubelet, pod_cgroups
 from ...system.kubernetes.node import jobs, with_declarations
+from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import CONTAINER, Client, Work
 from ...system.slurm import daemon as slurm_daemon
 from ...system.slurm import probe as slurm
+from ...system.systemd.boot import starts_at_boot
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant
-from ...tenants.qemu import running_domains
+from ...tenants.reboot import find_ended, includes
 from ...tenants.waivers import Waivers
-from . import containers, services
-from .declarations import Declarations
-from .jobs import ENDLESS
-from .model import Selection, read_processes
-from .work import find_work
+from .bystanders import find_running
+from .guests import find_guests
+from .model import Selection
+from .pause import find_clients
+from .pod_work import find_pod_work
+from .work import WorkSurvey
 
-USERS = (Kind.GUEST, Kind.POD, Kind.GPU_CONTAINER, Kind.PROCESS)
-ALL_WORKLOADS = Selection(workloads=True)
-
-
-def find_running_work(host: Host) -> list[str]:
-    """Return a name for each job, hold's workload, guest, and pod that has a GPU or is a job.
-
-    Servers that the boot starts again are left out. A source that cannot be read counts as work.
-    """
-    return _Search(host).run()
+USERS = (Kind.GUEST, Kind.POD, Kind.GPU_CONTAINER, Kind.PROCESS, Kind.CLIENT)
+Item = TypeVar("Item")
 
 
-class _Search:
-    """One reading of a host. Programs are named once, by the first source that has one of their processes."""
+def find_running_work(host: Host, declarations: Declarations, ignore_lost: Collection[str]) -> list[str]:
+    """Return a name for each job, guest, mount and user of a GPU. A source that cannot be read counts as work."""
+    unknown: list[str] = []
 
-    def __init__(self, host: Host) -> None:
-        self.host = host
-        self.named_pids: set[int] = set()
-
-    def run(self) -> list[str]:
-        sources: dict[str, Callable[[], Iterator[str]]] = {
-            "virtual machines": self._guests,
-            "Slurm jobs": self._slurm_jobs,
-            "pods": self._job_pods,
-            "programs": self._programs,
-            "GPU workloads": self._gpu_jobs,
-            "GPU users": self._gpu_users,
-        }
-        found: list[str] = []
-        for subject, source in sources.items():
-            try:
-                found += source()
-            except BcdError as error:
-                found.append(f"any {subject}, which cannot be listed ({error.cause.removesuffix('.')})")
-            except NotKnownYet as unknown:
-                found.append(f"any {subject}, which are known after {unknown.after}")
-        return list(dict.fromkeys(found))
-
-    def _is_new(self, pids: Sequence[int]) -> bool:
-        is_new = self.named_pids.isdisjoint(pids)
-        self.named_pids.update(pids)
-        return is_new
-
-    def _guests(self) -> Iterator[str]:
-        for domain in running_domains(self.host):
-            self.named_pids.add(domain.pid)
-            yield f"virtual machine {domain.names[0]}"
-
-    def _slurm_jobs(self) -> Iterator[str]:
-        if not slurm.has_slurmd(self.host):
-            return
-        names = tuple(slurm_daemon.read_processes(self.host).jobs)
+    def read(subject: str, source: Callable[[], Iterable[Item]]) -> list[Item]:
         try:
-            node = slurm.read_node(self.host, slurm.find_clients(self.host))
-        except BcdError:  # a new node may not be in the cluster yet, and a running job has a slurmstepd
-            node = None
-        if node and node.busy:
-            names = node.jobs or ("(hidden)",)
-        yield from (f"Slurm job {name}" for name in names)
+            return list(source())
+        except BcdError as error:
+            unknown.append(f"any {subject}, which cannot be listed ({error.cause.removesuffix('.')})")
+        except NotKnownYet as error:
+            unknown.append(f"any {subject}, which are known after {error.after}")
+        return []
 
-    def _job_pods(self) -> Iterator[str]:
-        try:
-            member = kubernetes.find_cluster(self.host, find_kubelet(self.host))
-            pods = kubernetes.pods(self.host, member) if member else ()
-        except BcdError:
-            if pod_cgroups(self.host):
-                raise
-            return
-        yield from (f"pod {pod.name}" for pod in jobs(with_declarations(pods, (), ())))
+    guests = read("virtual machines", lambda: find_guests(host))
+    work = read("programs", lambda: WorkSurvey(host, declarations).find_work(samples=True))
+    selection = Selection(pods=False, workloads=True, declarations=declarations)
+    clients = read("GPU workloads", lambda: find_clients(host, selection))
+    restarted = read("GPU workloads", lambda: _restarted(host, clients, declarations))
+    tenants = read("GPU users", lambda: read_tenants(host, kinds=(*HOLDS, *USERS), waivers=Waivers.NONE))
+    scheduled = read("Slurm jobs", lambda: _slurm_jobs(host)) + read("pods", lambda: _job_pods(host, declarations))
 
-    @cached_property
-    def _work(self) -> list[Work]:
-        return find_work(self.host, Declarations())
-
-    def _programs(self) -> Iterator[str]:
-        """Yield the declared jobs, the training runs and the running notebook cells, with or without a GPU."""
-        for work in self._work:
-            if work.job and self._is_new(work.pids):
-                yield work.name
-
-    @cached_property
-    def _clients(self) -> list[Client]:
-        if not self.host.exists(DRIVER):
-            return []
-        processes = read_processes(self.host)
-        found = containers.find_containers(self.host, processes, ALL_WORKLOADS)
-        attached = containers.with_attached(self.host, processes, found, Declarations())
-        return [*services.find_services(self.host, processes, ALL_WORKLOADS, attached), *found]
-
-    def _gpu_jobs(self) -> Iterator[str]:
-        for client in self._clients:
-            if client.job and self._is_new(client.pids):
-                yield f"{client.job} in {client.kind} {client.name}"
-
-    def _gpu_users(self) -> Iterator[str]:
-        """Yield the pods and guests with a GPU, the users of a held one, and the programs that are no known server."""
-        tenants = read_tenants(self.host, kinds=(*HOLDS, *USERS), waivers=Waivers.NONE)
-        holds = [tenant for tenant in tenants if tenant.kind in HOLDS]
-        for user in tenants:
-            if user.kind not in USERS or user.pid in self.named_pids:
-                continue
-            if user.unreadable:
-                if user.kind is not Kind.POD or pod_cgroups(self.host):
-                    yield f"any work, because {user.description}"
-            elif user.kind is Kind.POD:
-                yield f"pod {user.name}"
-            elif user.kind is Kind.GUEST:
-                yield f"virtual machine {user.name}"
-            elif hold := next((hold for hold in holds if _shares_device(hold, user)), None):
-                yield f"the workload of hold {hold.name}"
-            elif user.kind is Kind.PROCESS and user.pid not in self._server_pids:
-                yield f"process {user.name}"
-
-    @cached_property
-    def _server_pids(self) -> set[int]:
-        """The processes of the GPU servers that the boot starts again."""
-        endless = {it.id for it in containers.running_containers(self.host) if it.restart_policy in ENDLESS}
-        servers = [it for it in self._clients if it.pauses and (it.kind != CONTAINER or it.id in endless)]
-        not_enabled = {pid for work in self._work if work.outlasts_pause for pid in work.pids}
-        return {pid for server in servers for pid in server.pids} - not_enabled
+    ended = find_ended(work, guests, tenants, restarted=restarted, declarations=declarations, ignore_lost=ignore_lost)
+    named = {pid for job in ended.jobs for pid in job.pids}
+    placed = {guest.pid for guest in guests}.union(*(it.pids for it in work))
+    users = [*ended.gpu_users, *(it for it in tenants if it.kind is Kind.GUEST and it.pid not in placed)]
+    names = [
+        *(f"virtual machine {guest.name}" for guest in ended.guests),
+        *(f"virtual machine {guest.name}, which has no autostart" for guest in ended.stranded_guests),
+        *scheduled,
+        *map(_describe_job, ended.jobs),
+        *(f"{mount.name}, {mount.why}" for mount in ended.mounts),
+        *_name_users(host, [user for user in users if user.pid not in named], clients),
+        *_holds_in_use(tenants),
+    ]
+    return list(dict.fromkeys((*names, *unknown)))
 
 
-def _shares_device(hold: Tenant, user: Tenant) -> bool:
-    return user.devices is None or hold.has_any(user.devices)
+def _describe_job(job: Work) -> str:
+    return f"{job.describe()}, unless bcd_maintenance_servers has {job.server}" if job.server else job.describe()
+
+
+def _restarted(host: Host, clients: Sequence[Client], declarations: Declarations) -> Iterator[Client]:
+    """Yield the GPU servers that the boot starts again, and the idle ones, which lose nothing."""
+    at_boot = {it.id for it in find_running(host, declarations) if it.starts_at_boot} if clients else ()
+    for client in clients:
+        returns = client.id in at_boot if client.kind == CONTAINER else starts_at_boot(host, client.name)
+        if client.pauses and (returns or not client.uses_cuda):
+            yield client
+
+
+def _slurm_jobs(host: Host) -> list[str]:
+    if not slurm.has_slurmd(host):
+        return []
+    names = tuple(slurm_daemon.read_processes(host).jobs)
+    try:
+        node = slurm.read_node(host, slurm.find_clients(host))
+    except BcdError:  # a new node may not be in the cluster yet, and a running job has a slurmstepd
+        node = None
+    if node and node.busy:
+        names = node.jobs or ("(hidden)",)
+    return [f"Slurm job {name}" for name in names]
+
+
+def _job_pods(host: Host, declarations: Declarations) -> list[str]:
+    try:
+        member = kubernetes.find_cluster(host, find_kubelet(host))
+        pods = kubernetes.pods(host, member) if member else ()
+    except BcdError:
+        if pod_cgroups(host):
+            raise
+        return []
+    names = [f"pod {pod.name}" for pod in jobs(with_declarations(pods, *declarations))]
+    return [*names, *map(_describe_job, find_pod_work(host, pods, declarations, samples=True).values())]
+
+
+def _name_users(host: Host, users: Sequence[Tenant], clients: Sequence[Client]) -> Iterator[str]:
+    for user in users:
+        client = next((client for client in clients if includes(client, user)), None)
+        if user.unreadable:
+            if user.kind is not Kind.POD or pod_cgroups(host):
+                yield f"any work, because {user.description}"
+        elif client:
+            programs = (other.program for other in users if other.program and includes(client, other))
+            yield f"{client.job or next(programs, 'a program')} in {client.kind} {client.name}"
+        else:
+            nouns = {Kind.POD: "pod", Kind.GUEST: "virtual machine", Kind.GPU_CONTAINER: "container"}
+            yield f"{nouns.get(user.kind, 'process')} {user.name}"
+
+
+def _holds_in_use(tenants: Sequence[Tenant]) -> Iterator[str]:
+    """A hold returns with the boot, but nothing is known of its workload."""
+    users = [it for it in tenants if it.kind in (Kind.GPU_CONTAINER, Kind.PROCESS) and not it.unreadable]
+    for hold in tenants:
+        if hold.kind in HOLDS and any(user.devices is None or hold.has_any(user.devices) for user in users):
+            yield f"the workload of hold {hold.name}"

@@ -10,12 +10,12 @@ from collections.abc import Mapping, Sequence
 from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...system.maintenance.abilities import SERVERS, Loss
+from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import CONTAINER, JOB, SERVER, SERVICE, Entry
 from ...system.maintenance.unverified import Server, Workloads, saved_baseline
 from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.model import property_query
 from .bystanders import find_running
-from .declarations import Declarations
 from .failures import find_failed, starts_on_demand
 from .readiness import LOAD_SECONDS, read_status, with_server_expectations
 from .stability import CRASHES, POLL_SECONDS, UNHEALTHY, ReadinessTimeouts, advise_patience, name_problem

@@ -17,6 +17,7 @@ from ...engine.step import remove, write
 from ...errors import StepFailed
 from ...nvidia.clients import Role, services_of
 from ...system.kubernetes.layouts import LAYOUTS
+from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import JOB, SERVER, SERVICE, Client, Entry
 from ...system.processes import read_command
 from ...system.systemd.boot import starts_at_boot
@@ -33,7 +34,6 @@ from ...system.systemd.probe import TRANSIENT_DIR, is_active, unit_state
 from ...system.systemd.steps import control
 from ...tenants.origins import LAUNCHERS
 from . import compose
-from .declarations import Declarations
 from .jobs import describe_main, find_service_job, may_be_server
 from .model import CONMON, Process, Selection, client_of, computes, has_gpu, only_monitor
 from .trees import Tree
@@ -144,7 +144,8 @@ def _is_needed(name: str) -> bool:
     return bool(LAUNCHERS.match(name)) or name.startswith(ESSENTIAL) or name in KUBELETS or name in DAEMONS
 
 
-def _is_transient(host: Host, name: str) -> bool:
+def is_transient(host: Host, name: str) -> bool:
+    """Return whether a service comes from systemd-run."""
     return host.exists(f"{TRANSIENT_DIR}/{name}")
 
 
@@ -152,7 +153,7 @@ def is_started_by_hand(host: Host, name: str) -> bool:
     """Return whether a running service comes from systemd-run, or could be enabled and nothing else starts it."""
     if _is_needed(name) or AUTOMATIC.match(name):
         return False
-    if _is_transient(host, name):
+    if is_transient(host, name):
         return True
     can_be_enabled = any("\nWantedBy=" in (host.read(f"{folder}/{name}") or "") for folder in UNIT_DIRS)
     is_generated = host.exists(f"{GENERATED_DIR}/{name}")  # as from a Quadlet
@@ -161,9 +162,17 @@ def is_started_by_hand(host: Host, name: str) -> bool:
     return host.ask(property_query(name, STARTERS)).out.split() in (["disabled"], ["generated"])
 
 
+def is_one_off(host: Host, name: str) -> bool:
+    """Return whether someone, or a timer of the site's own, has started a service that no boot or socket starts."""
+    if _is_needed(name) or starts_at_boot(host, name) or starts_at_boot(host, name.removesuffix(SUFFIX) + ".socket"):
+        return False
+    files = (f"{ADMIN_UNIT_DIR}/{it}" for it in (name, re.sub(r"@.*\.", "@.", name)))
+    return any(host.exists(path) and not host.link(path) for path in files) or is_started_by_hand(host, name)
+
+
 def _can_restart(host: Host, name: str) -> bool:
     """A display manager would start, but not its sessions."""
-    is_excluded = _is_needed(name) or DISPLAY_MANAGER.fullmatch(name) or _is_transient(host, name)
+    is_excluded = _is_needed(name) or DISPLAY_MANAGER.fullmatch(name) or is_transient(host, name)
     return name.endswith(SUFFIX) and not is_excluded
 
 
@@ -263,7 +272,7 @@ def _unselected_dependents(
 
 def _obstacle(host: Host, name: str, jobs: Sequence[str], unselected: Sequence[str]) -> str:
     """Return why a service with these dependents cannot pause, or ""."""
-    if _is_transient(host, name):
+    if is_transient(host, name):
         return f"{name} is transient, so it could not be started again. Stop it yourself."
     if jobs:
         return f"Pausing {name} would stop {', '.join(jobs)} too. Let that end, or declare it a server."

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import cached_property
 
 from ...engine.host import Host
@@ -32,6 +32,22 @@ class Tree:
     def describe(self, process: Process) -> str:
         """Name the process for a message."""
         return describe(process.program, self.command(process))
+
+    def names(self, process: Process) -> list[str]:
+        """Return its program and, if it has one, its script."""
+        return self.describe(process).split(" ", 1) if " " not in process.program else [process.program]
+
+    def with_children(self, roots: Collection[Process]) -> set[Process]:
+        """Return the members that are among these, or below one."""
+        return {process for process in self.members if roots and any(it in roots for it in self.line(process))}
+
+    def programs(self, processes: Collection[Process]) -> dict[Process, list[Process]]:
+        """Group the processes by their oldest ancestor among them."""
+        programs: dict[Process, list[Process]] = {}
+        for process in sorted(processes):
+            oldest = [parent for parent in self.line(process) if parent in processes][-1]
+            programs.setdefault(oldest, []).append(process)
+        return programs
 
     def has_running(self, pid: int) -> bool:
         """Return whether this is a member that has not ended."""

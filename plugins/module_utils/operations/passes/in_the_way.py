@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from ...converge.options import SectionOptions
 from ...engine.host import Host
 from ...engine.outcome import Outcome, Pending
 from ...engine.predicted_host import PredictedHost
@@ -16,11 +17,11 @@ from ...formats.text import join_first
 MAX_NAMES = 20
 
 
-def with_work_in_the_way(outcomes: Sequence[Outcome], host: Host) -> tuple[Outcome, ...]:
+def with_work_in_the_way(outcomes: Sequence[Outcome], host: Host, options: SectionOptions) -> tuple[Outcome, ...]:
     """Mark the reboots that would end running work, and the waits that a Kubernetes release will end."""
     work: tuple[str, ...] = ()
-    if any(wait.reboot_can_help for outcome in outcomes for wait in outcome.pending):
-        work = _read_running_work(host)
+    if options.finds_work and any(wait.reboot_can_help for outcome in outcomes for wait in outcome.pending):
+        work = _read_running_work(host, options)
 
     def mark(unit: str, wait: Pending) -> Pending:
         if work and wait.reboot_can_help:
@@ -33,10 +34,13 @@ def with_work_in_the_way(outcomes: Sequence[Outcome], host: Host) -> tuple[Outco
     return tuple(it._replace(pending=tuple(mark(it.unit, wait) for wait in it.pending)) for it in outcomes)
 
 
-def _read_running_work(host: Host) -> tuple[str, ...]:
-    from ..clients.running import find_running_work  # not for a converged pass
+def _read_running_work(host: Host, options: SectionOptions) -> tuple[str, ...]:
+    from ...system.maintenance.declarations import Declarations  # not for a converged pass
+    from ..clients.running import find_running_work
 
-    names = find_running_work(host.without_steps() if isinstance(host, PredictedHost) else host)
+    present = host.without_steps() if isinstance(host, PredictedHost) else host
+    declarations = Declarations(options.servers or (), options.jobs or ())
+    names = find_running_work(present, declarations, options.ignore_lost or ())
     return tuple(join_first(names, MAX_NAMES, "\n", rest="\n{} more").splitlines())
 
 

@@ -67,7 +67,7 @@ def run_section(
             if predicted and options.planned_releases:
                 _predict_releases(options.planned_releases, host, records)
             finished = with_repairs(converge_section(options, host, records, catalog), options, host)
-            finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host))
+            finished = finished._replace(outcomes=with_work_in_the_way(finished.outcomes, host, options))
             if policy.judges_waits and not predicted:
                 unmet = describe_unmet(finished.outcomes, records, finished.only)
             if not (finished.error or options.origin.is_replay):  # the agent and `status` run their own check

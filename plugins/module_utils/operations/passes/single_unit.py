@@ -41,10 +41,11 @@ def unit_result(unit: str, catalog: Catalog, request: SingleUnitRequest, check_m
             return unit_by_helper(unit, request, check_mode)
         policy = unit_policy(request)
         with open_host(check_mode, unit) as (host, records):
-            finished = converge_section(to_section(unit, request), host, records, catalog, policy)
+            section = to_section(unit, request)
+            finished = converge_section(section, host, records, catalog, policy)
             if finished.error:
                 raise finished.error
-            [outcome] = with_work_in_the_way(finished.outcomes, host)
+            [outcome] = with_work_in_the_way(finished.outcomes, host, section)
             unmet = describe_unmet([outcome], records) if policy.judges_waits and not check_mode else ""
     except BcdError as error:
         return failure_result(unit, error, request.settings is None, check_mode)

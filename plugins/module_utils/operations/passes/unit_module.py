@@ -53,6 +53,9 @@ def _request(unit: str, params: Mapping[str, Any]) -> SingleUnitRequest:
         given=unit_context(params),
         exclusive=params.get("exclusive"),
         spare_driver=params.get("spare_driver"),
+        servers=params.get("servers"),
+        jobs=params.get("jobs"),
+        ignore_lost=params.get("ignore_lost"),
     )
     given = wire_settings(fields_of(unit), params)
     check_limits(unit, given)

@@ -58,10 +58,12 @@ class Settings(NamedTuple):
     servers: tuple[str, ...] = ()  # patterns of pods
     jobs: tuple[str, ...] = ()
     borrows_cordon: bool = False  # drain the Node even under someone else's cordon, which stays theirs
+    at_work: tuple[str, ...] = ()  # the UIDs of the pods that are jobs because someone works in them
 
     def jobs_among(self, listed: Iterable[Pod]) -> tuple[Pod, ...]:
-        """Return the unfinished jobs, by the site's declarations."""
-        return node_api.jobs(node_api.with_declarations(listed, self.servers, self.jobs))
+        """Return the unfinished jobs, by the site's declarations and by what runs in them."""
+        declared = node_api.with_declarations(listed, self.servers, self.jobs)
+        return node_api.jobs(pod._replace(is_job=True) if pod.uid in self.at_work else pod for pod in declared)
 
     def spares(self, pod: Pod) -> bool:
         """Return whether a drain lets the pod finish."""
@@ -107,6 +109,7 @@ def check(options: Mapping[str, Any]) -> Settings:
         servers=tuple(options.get("servers") or ()),
         jobs=tuple(options.get("jobs") or ()),
         borrows_cordon=bool(options.get("borrows_cordon")),
+        at_work=tuple(options.get("at_work") or ()),
     )
 
 

@@ -40,6 +40,7 @@ class Pod(NamedTuple):
     serves_volumes: bool = False  # Longhorn's instance manager, whose budget blocks until the volumes' pods have left
     workload_label: str | None = None
     is_declared_job: bool = False
+    is_declared_server: bool = False
     has_generated_name: bool = False
 
     @property
@@ -275,7 +276,7 @@ def with_declarations(
         if _matches(pod, job_patterns) or pod.workload_label not in (None, "server"):
             judged.append(pod._replace(is_job=True, is_declared_job=True))
         elif _matches(pod, server_patterns) or pod.workload_label:
-            judged.append(pod._replace(is_job=False))
+            judged.append(pod._replace(is_job=False, is_declared_server=True))
         else:
             judged.append(pod)
     return tuple(judged)

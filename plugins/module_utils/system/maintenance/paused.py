@@ -22,6 +22,7 @@ HOLD = "hold"
 BYSTANDER = "bystander"  # a container that keeps running, and is started again if a reboot ends it
 MOUNT = "mount"  # begins the name of such a `Work`
 
+ENABLED = "enabled"  # the setting of a service that a boot would have started
 # A site may declare a workload to be one of these.
 SERVER = "server"
 JOB = "job"
@@ -113,8 +114,14 @@ class Work(NamedTuple):
     why: str = BY_HAND
     is_in_login: bool = False
     job: str = ""  # the one that it is or is a part of, and that no reboot may end: "container backup"
-    may_be_server: bool = False  # its `job` is only a guess, which a declaration would overrule
+    evidence: str = ""  # for that job: "process 4242 of user ana uses 100% of a core"
+    server: str = ""  # the name that would declare that job a server, if it is only a guess
     is_declared: bool = False
+    age: float | None = None  # of a job that cron or a timer has started, in seconds
+
+    def describe(self) -> str:
+        """Name the job with its evidence."""
+        return f"{self.job} ({self.evidence})" if self.evidence else self.job
 
 
 class Guest(NamedTuple):
@@ -131,7 +138,7 @@ class Entry(NamedTuple):
     kind: str
     name: str
     id: str = ""
-    setting: str = ""  # a container's restart policy, or the boot and the daemon in which a bystander ran
+    setting: str = ""  # a container's restart policy, ENABLED, or the boot and the daemon in which a bystander ran
     was_up: bool = True  # if not, it was already failing, and need not stay up
     computed: bool = False
     has_failed: bool = False  # a run has reported that it could not be restored

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypedDict
 
@@ -147,6 +147,18 @@ def saved_baseline(host: Host) -> Baseline:
         if record and "baseline" in record:
             return record["baseline"]
     return Baseline(abilities={}, failed=[])
+
+
+def forget_services(host: Host, names: Collection[str]) -> None:
+    """Take these services out of the record's baseline, so that no verification misses them. Raises StepFailed."""
+    record = read_unverified(host) if names else None
+    if not (record and "baseline" in record):
+        return
+    baseline = record["baseline"]
+    titles = {f"service {name}" for name in names}
+    baseline["abilities"]["clients"] = [it for it in baseline["abilities"].get("clients", ()) if it not in titles]
+    baseline["servers"] = {title: it for title, it in baseline.get("servers", {}).items() if title not in titles}
+    FILE.save(host, record)
 
 
 def failed_tests(result: Mapping[str, Any]) -> dict[str, str]:

@@ -5,18 +5,11 @@
 
 from __future__ import annotations
 
-from fnmatch import fnmatchcase
-
 from ....module_utils.system.maintenance.abilities import GUESTS, Loss
+from ....module_utils.system.maintenance.paused import SERVER
 from ..model.facts import Facts
 from ..model.options import Options
 from .regressions import baseline_of
-
-
-def is_server(guest: str, options: Options) -> bool:
-    if any(fnmatchcase(guest, pattern) for pattern in options.workloads.jobs):
-        return False
-    return any(fnmatchcase(guest, pattern) for pattern in options.workloads.servers)
 
 
 def lost_servers(facts: Facts, options: Options) -> list[Loss]:
@@ -25,5 +18,6 @@ def lost_servers(facts: Facts, options: Options) -> list[Loss]:
     if not (facts.maintenance.has_rebooted and baseline and "workloads" in baseline):
         return []
     running = {guest.name for guest in facts.users.guests}
-    lost = [name for name in baseline["workloads"]["guests"] if is_server(name, options) and name not in running]
+    servers = [name for name in baseline["workloads"]["guests"] if options.declarations.of_guest(name) == SERVER]
+    lost = [name for name in servers if name not in running]
     return [Loss(GUESTS, f"The virtual machine {name} no longer runs.", "Start it.") for name in lost]

@@ -16,6 +16,7 @@ from ....module_utils.nvidia.clients import Role, is_among, programs_of
 from ....module_utils.nvidia.smi.client import SMI
 from ....module_utils.system.maintenance.paused import SERVICE, Guest
 from ....module_utils.tenants.model import NO_JOB, Kind, Tenant
+from ....module_utils.tenants.reboot import Ended, find_ended
 from ....module_utils.tenants.table import Action, blockers
 from ....module_utils.tenants.waivers import Waivers, requested_waivers
 from ...roles.maintenance_settings import DrainOptions
@@ -23,7 +24,6 @@ from ..model.facts import Facts
 from ..model.names import MAX_WORKLOADS
 from ..model.options import Options
 from ..model.pause_plan import PausePlan
-from .guests import is_server
 
 IDLE_KINDS = (Kind.GPU_CONTAINER, Kind.CLIENT, Kind.SERVICE)
 
@@ -115,20 +115,31 @@ class Occupancy:
         names = sorted({user.program or user.name for user in self.driver_users()})  # no PIDs, so that hosts share it
         return f"the driver stays in use by {join_first(names, MAX_WORKLOADS)}" if names else ""
 
+    @cached_property
+    def ended(self) -> Ended:
+        """What a reboot would end after the pause, for which the site may have named even a job."""
+        return find_ended(
+            self.facts.users.work,
+            self.facts.users.guests,
+            self.tenants,
+            restarted=self.pause.pausing,
+            declarations=self.options.declarations,
+            ignore_lost=self.options.verification.ignore_lost,
+            waivers=self.waivers,
+        )
+
     def jobs(self) -> dict[str, set[int]]:
-        """Return the PIDs of each job and guest that no reboot may end. The site may have named one for the pause."""
+        """Return the PIDs of each job and guest that no reboot may end."""
         if not self.options.workloads.protects_declared_jobs:
             return {}
-        paused = {pid for client in self.pause.pausing for pid in client.pids}
-        jobs = {f"virtual machine {guest.name}": {guest.pid} for guest in self.guests(servers=False)}
-        for program in self.facts.users.work:
-            if program.job and paused.isdisjoint(program.pids):
-                jobs.setdefault(program.job, set()).update(program.pids)
+        jobs = {f"virtual machine {guest.name}": {guest.pid} for guest in self.ended.guests}
+        for program in self.ended.jobs:
+            jobs.setdefault(program.job, set()).update(program.pids)
         return jobs
 
-    def guests(self, *, servers: bool) -> list[Guest]:
-        """Return the guests that are servers, or else those that are jobs."""
-        return [guest for guest in self.facts.users.guests if is_server(guest.name, self.options) == servers]
+    @property
+    def server_guests(self) -> list[Guest]:
+        return [guest for guest in self.facts.users.guests if guest not in self.ended.guests]
 
     def _awaited_jobs(self) -> list[Tenant]:
         """Return the local jobs that may end during a drain."""

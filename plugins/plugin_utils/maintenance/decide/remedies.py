@@ -6,10 +6,10 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from ....module_utils.formats.text import join_first
+from ....module_utils.system.maintenance.declarations import to_pattern
 from ....module_utils.system.maintenance.paused import CONTAINER, JOB, NOTEBOOK_KERNEL, SERVICE, Client
 from ....module_utils.system.maintenance.state import ROLLOUT, NextRun, Phase
 from ....module_utils.system.slurm.model import GRES, LAYOUT
@@ -141,9 +141,14 @@ def advise_pod_declaration(patterns: Sequence[str], options: Options) -> str:
 
 
 def advise_guest_declaration(names: Iterable[str], options: Options) -> str:
-    """Return the inventory's line for these guests. The list takes no spaces, which their names may have."""
-    line = _servers_line([re.sub(r"[^\w.@:-]", "?", name) for name in names], options)
+    """Return the inventory's line for these guests."""
+    line = _servers_line([to_pattern(name) for name in names], options)
     return f"If it is a job, let it end. For a server that starts with the host, set {line} in this host's variables."
+
+
+def advise_server_declaration(names: Sequence[str], options: Options) -> str:
+    """Return the inventory's line for these containers, services and programs, or ""."""
+    return f"For a server, set {_servers_line(names, options)} in this host's variables." if names else ""
 
 
 def _servers_line(names: Sequence[str], options: Options) -> str:

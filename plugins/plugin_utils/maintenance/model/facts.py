@@ -221,6 +221,7 @@ class UserFacts(NamedTuple):
     containers: tuple[Running, ...] = ()
     proxies: tuple[Proxy, ...] = ()
     work: tuple[UserWork, ...] = ()
+    needs_sample: bool = False  # `work` lacks the programs that are jobs if they work
     guests: tuple[Guest, ...] = ()
     paused: Sequence[str] = ()  # the clients that a run has yet to restore
     has_job_pods: bool = False  # of Jobs, or bare ones

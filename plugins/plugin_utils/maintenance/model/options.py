@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
+from ....module_utils.system.maintenance.declarations import Declarations
 from ....module_utils.system.maintenance.state import PATCH
 from ...roles.maintenance_settings import (
     BY_OPTION,
@@ -87,6 +88,10 @@ class Options:
     is_dry: bool = False
     shows_diff: bool = False
     servers_variable: str = f"{SHARED}servers"  # the one that is in effect
+
+    @property
+    def declarations(self) -> Declarations:
+        return Declarations(self.workloads.servers, self.workloads.jobs)
 
     def __post_init__(self) -> None:
         self.pool = PoolOptions(self.given)

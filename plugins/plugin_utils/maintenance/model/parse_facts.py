@@ -32,7 +32,7 @@ from .facts import (
     StoredFacts,
     UserFacts,
 )
-from .results import Result
+from .results import Result, problem_of
 
 
 def published_facts(probed: Result) -> Result:
@@ -64,6 +64,14 @@ def parse_facts(probed: Result) -> Facts:
         control=Control.parse(values.get("control")) or Control(),
         drained_nodes=values.get("drained_nodes") or (),
     )
+
+
+def with_sampled_work(facts: Facts, sampled: Result) -> Facts:
+    """Return the facts with the result of the request `sample_work`."""
+    users = facts.users._replace(needs_sample=False)
+    if problem := problem_of(sampled):
+        return facts._replace(users=users, errors={**facts.errors, "work": [problem]})
+    return facts._replace(users=users._replace(work=tuple(UserWork(**work) for work in sampled["work"])))
 
 
 def _boot(values: Result) -> BootFacts:
@@ -108,6 +116,7 @@ def _users(values: Result, tenant_errors: Sequence[str]) -> UserFacts:
         guests=tuple(Guest(**guest) for guest in values.get("guests") or ()),
         proxies=tuple(Proxy(**proxy) for proxy in values.get("proxies") or ()),
         work=tuple(UserWork(**work) for work in values.get("work") or ()),
+        needs_sample=bool(values.get("needs_sample")),
         paused=values.get("paused") or (),
         has_job_pods=bool(values.get("has_job_pods")),
         reload_harm=values.get("reload_harm") or "",

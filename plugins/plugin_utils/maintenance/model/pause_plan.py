@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ....module_utils.system.maintenance.paused import HOLD, POD, Client
+from ....module_utils.system.maintenance.paused import Client
 from ....module_utils.system.maintenance.paused import Work as UserWork
-from ....module_utils.tenants.model import Kind, Tenant
+from ....module_utils.tenants.model import Tenant
+from ....module_utils.tenants.reboot import includes
 from ...roles.maintenance_settings import WorkloadOptions
 from .facts import Facts
 
@@ -45,22 +46,12 @@ class PausePlan(NamedTuple):
 
     def client_of(self, tenant: Tenant) -> Client | None:
         """Return the client that the tenant is a part of."""
-        return next((client for client in self.clients if _includes(client, tenant)), None)
+        return next((client for client in self.clients if includes(client, tenant)), None)
 
     def remaining(self, tenants: Iterable[Tenant]) -> tuple[Tenant, ...]:
         """Return the tenants that are left once the clients are paused."""
         pausing = self.pausing
-        return tuple(tenant for tenant in tenants if not any(_includes(client, tenant) for client in pausing))
-
-
-def _includes(client: Client, tenant: Tenant) -> bool:
-    if tenant.kind is Kind.HOLD:
-        return client.kind == HOLD and client.name == tenant.name and not tenant.unreadable
-    if tenant.pid:
-        return tenant.pid in client.pids
-    if tenant.pod:
-        return client.kind == POD and client.id == tenant.pod
-    return tenant.kind in (Kind.CONTAINER, Kind.GPU_CONTAINER) and tenant.name[:12] in client.containers
+        return tuple(tenant for tenant in tenants if not any(includes(client, tenant) for client in pausing))
 
 
 def all_jobs(facts: Facts) -> list[UserWork]:

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
 from ....module_utils.system.maintenance.abilities import CLIENTS, MOUNTS, SERVERS
+from ....module_utils.system.maintenance.declarations import Declarations
 from ....module_utils.system.maintenance.kept_drain import KeptDrain
 from ....module_utils.system.maintenance.patch_record import PatchRecord, to_fields
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
@@ -95,6 +96,10 @@ class RemoteHost(Journal):
     ) -> Result:
         """Probe the host outside its maintenance."""
         return self._send("probe", selection=selection, health=health, diagnoses=True, labels=labels)
+
+    def sample_work(self, declarations: Declarations) -> Result:
+        """Return the fact `work` after watching the host's programs for a few seconds."""
+        return self._send("sample_work", declarations={name: list(it) for name, it in declarations._asdict().items()})
 
     def read_applied(self) -> Result:
         """Return the last `applied` settings."""

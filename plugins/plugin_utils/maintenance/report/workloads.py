@@ -48,7 +48,7 @@ def workload_lines(occupancy: Occupancy, *, reboots: bool, pauses: bool = True) 
     if reboots:
         waits = not occupancy.options.workloads.ignore_processes
         lines.append(("Blocks a reboot", sentences(join_first(sorted(occupancy.jobs()), MAX_WORKLOADS))))
-        servers = [f"virtual machine {guest.name}" for guest in occupancy.guests(servers=True)]
+        servers = [f"virtual machine {guest.name}" for guest in occupancy.server_guests]
         lines.append(("Restarts with the host", sentences(join_first(servers, MAX_WORKLOADS))))
         lines += _restart_lines(occupancy)
         if path := facts.boot.memory_state:

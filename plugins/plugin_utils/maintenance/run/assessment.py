@@ -31,7 +31,7 @@ from ..decide.occupancy import Occupancy
 from ..decide.overdue import read_patch_age
 from ..decide.remedies import next_run_after
 from ..decide.rollback_advice import record_with_exclusion
-from ..decide.situation import Moment
+from ..decide.situation import Moment, Situation
 from ..decide.skips import read_skip_policy
 from ..decide.work.patch import record_after_reading
 from ..model.blocker import WINDOW_CLOSED, Blocker, Effect
@@ -51,6 +51,7 @@ from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
 from ..stages.early_kernel import remove_leftover_kernel
+from ..stages.sample import with_sample
 from ..stages.watch import forget_future_dates, update_record, update_watch
 from .entry import ENTRY_OPTIONS, EarlierRollout, Entry
 from .marks import plan_mark
@@ -115,6 +116,7 @@ def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Opt
     facts = update_record(host, facts, options, record_with_exclusion(facts, options.patch.exclude))
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)
     facts = update_record(host, facts, options, record_after_reading(facts, work.reboot, int(host.clock())))
+    facts = with_sample(host, Situation.before_drain(facts, options, work, Moment.PREVIEW, host.clock()))
     decision = decide(facts, options, work, Moment.PREVIEW, host.clock())
     occupancy = Occupancy(facts, options, work.pause)
     if WorkKind.CHANGE in work.kinds:

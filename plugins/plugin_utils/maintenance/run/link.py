@@ -67,6 +67,7 @@ class ActionLink:
         without = WITHOUT[self._action.playbook]
         given = {**options, "plan": plan, "without": without, "fail_on": "never", "ignore_rollout": True}
         given["spare_driver"] = False  # maintenance makes the change that other runs leave to it
+        given["finds_work"] = False  # and asks what a reboot would end when that is due
         if self.keep_units is not None:
             given.setdefault("keep_units", self.keep_units)
         if "known" in given:

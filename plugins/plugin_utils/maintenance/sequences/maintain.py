@@ -13,7 +13,7 @@ from ...sentences import sentences
 from ..decide.availability import is_parked
 from ..decide.decision import Decision, decide
 from ..decide.remedies import next_run_after
-from ..decide.situation import Moment
+from ..decide.situation import Moment, Situation
 from ..decide.work.change import find_change
 from ..decide.work.patch import find_patch
 from ..decide.work.reboot import find_reboot
@@ -31,6 +31,7 @@ from ..stages.canary import save_fault
 from ..stages.context import Context
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
+from ..stages.sample import with_sample
 from ..stages.watch import update_watch
 from .patch import run_patch
 from .reboot import run_reboot
@@ -68,6 +69,7 @@ def _maintain(host: RemoteHost, options: Options, operation: Operation) -> Outco
     if save_fault(host, facts):
         facts = parse_facts(host.probe(client_selection(options), health=True))
     work = procedure.assess(host, facts, options, operation)
+    facts = with_sample(host, Situation.before_drain(facts, options, work, Moment.START, host.clock()))
     decision = decide(facts, options, work, Moment.START, host.clock())
     context = Context(host, options, facts, work, Losses(host, facts))
     take_over_pause(context)

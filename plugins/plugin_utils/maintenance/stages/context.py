@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import partial, reduce
 
 from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.system.maintenance.state import Need
@@ -18,11 +18,13 @@ from ..decide.situation import Moment, Situation
 from ..model.blocker import WINDOW_CLOSED, Blocker
 from ..model.facts import Facts, SlurmNode
 from ..model.options import Options
-from ..model.parse_facts import parse_facts
+from ..model.parse_facts import parse_facts, with_sampled_work
+from ..model.results import Result
 from ..model.work import Work, WorkKind
 from ..remote.host import RemoteHost, client_selection
 from ..remote.stops import OutsideWindow, Stop
 from .losses import Losses
+from .sample import is_sample_due, with_sample
 
 
 @dataclass
@@ -111,19 +113,38 @@ class Context:
         probe = partial(self.host.probe, client_selection(self.options, self.work.pause), health=health)
         return parse_facts(self.host.poll(probe, lambda probed: awaited(parse_facts(probed)), timeout))
 
+    def poll_rules(
+        self, moment: Moment, awaited: Callable[[Facts], str], timeout: int, *, only_local_jobs: bool
+    ) -> Facts:
+        """Like `poll_facts`, with a sample wherever the rules of this moment need one."""
+
+        def probe() -> list[Result]:
+            probed = self.host.probe(client_selection(self.options, self.work.pause))
+            if is_sample_due(self._situation(moment, parse_facts(probed), only_local_jobs=only_local_jobs)):
+                return [probed, self.host.sample_work(self.options.declarations)]
+            return [probed]
+
+        def parse(results: list[Result]) -> Facts:
+            return reduce(with_sampled_work, results[1:], parse_facts(results[0]))
+
+        return parse(self.host.poll(probe, lambda results: awaited(parse(results)), timeout))
+
     def blocker_at(
         self, moment: Moment, facts: Facts | None = None, *, only_local_jobs: bool = False
     ) -> Blocker | None:
         """Ask the rules about these facts, or else about those of the start."""
         if facts is None:
             return find_blocker(Situation.before_drain(self.start, self.options, self.work, moment, self.host.clock()))
+        return find_blocker(self._situation(moment, facts, only_local_jobs=only_local_jobs))
+
+    def _situation(self, moment: Moment, facts: Facts, *, only_local_jobs: bool = False) -> Situation:
         pause = self.work.pause.with_clients(facts.users.clients)  # a later probe has the run's selection
-        return find_blocker(
-            Situation(facts, self.options, pause, self.work, self.start, moment, only_local_jobs=only_local_jobs)
-        )
+        return Situation(facts, self.options, pause, self.work, self.start, moment, only_local_jobs=only_local_jobs)
 
     def require(self, moment: Moment, facts: Facts | None = None) -> None:
         """Raise unless the rules let the work go on."""
+        if facts is not None:
+            facts = with_sample(self.host, self._situation(moment, facts))
         raise_blocker(self.blocker_at(moment, facts))
 
 

@@ -9,6 +9,7 @@ import math
 from functools import partial
 from typing import Any
 
+from ...sentences import sentences
 from ..decide.remedies import advise_ending_jobs, advise_pod_declaration
 from ..decide.situation import Moment
 from ..model.blocker import JOBS_RUNNING, POOL_STOPPED, Blocker, Effect, Remedy
@@ -95,7 +96,8 @@ def _empty_node(context: Context, listed: Result) -> None:
     # A kept drain waits for the jobs, as the run that kept it did.
     waits_for_jobs = drain.wait_for_jobs or context.start.stored.kept_drain is not None
     if waits_for_jobs:
-        advice = advise_pod_declaration(listed.get("possible_servers") or (), context.options)
+        declaration = advise_pod_declaration(listed.get("possible_servers") or (), context.options)
+        advice = sentences(*(f"It runs {work}" for work in listed.get("work") or ()), declaration)
         listed = _await_jobs(context, name, "jobs", advice)
     elif listed.get("declared_jobs") and _may_end_pods(context) and context.options.workloads.protects_declared_jobs:
         listed = _await_jobs(context, name, "declared_jobs", advise_ending_jobs(context.options))

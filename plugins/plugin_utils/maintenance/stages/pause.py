@@ -37,7 +37,9 @@ def await_idle(context: Context, moment: Moment = Moment.DRAINED, *, only_local_
 
     missed: list[str] = []
     for _attempt in range(MAX_PAUSES):
-        facts = context.poll_facts(awaited, context.options.drain.drain_timeout)
+        facts = context.poll_rules(
+            moment, awaited, context.options.drain.drain_timeout, only_local_jobs=only_local_jobs
+        )
         blocker = blocker_of(facts)
         if blocker and blocker.code == JOBS_RUNNING and context.start.stored.kept_drain:
             raise Stop(blocker._replace(fix_if_kept=blocker.text), jobs="jobs outside a scheduler")

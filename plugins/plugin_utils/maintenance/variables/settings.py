@@ -17,9 +17,9 @@ from ....module_utils.errors import Refused
 from ....module_utils.formats.duration import parse_seconds
 from ....module_utils.formats.gpu_selector import to_selectors
 from ....module_utils.nvidia.gpu import Select, parse_selects
-from ....module_utils.system.maintenance.abilities import KINDS as LOSSES
 from ....module_utils.system.maintenance.patch_watch import MAX_DAYS
 from ....module_utils.system.maintenance.state import PATCH, REBOOTING
+from ...roles.declarations import parse_losses, parse_names, parse_patterns
 from ...roles.maintenance_settings import SETTINGS, Setting
 from ...roles.maintenance_settings import Kind as SettingKind
 from ...variables import UNSET, InvalidVariable, Variables, empty_error, is_empty
@@ -28,9 +28,6 @@ from ..model.schedule import parse_moment, parse_period
 from ..model.window import parse_windows
 from .task_files import task_file_problem
 
-NAME = re.compile(r"\w[\w.@:\\-]*")  # of a service or a container
-GLOB = r"([\w.@:\\*?-]|\[!?[\w.-]+\])+"
-PATTERN = re.compile(f"({GLOB}/)?{GLOB}")  # a pod's has its namespace
 PACKAGE = re.compile(r"[\w*?][\w.+*?-]*", re.ASCII)
 REQUEST = re.compile(r"\w[\w.:+-]{0,79}", re.ASCII)
 EMPTY: dict[SettingKind, Any] = {
@@ -119,23 +116,6 @@ def _limit(value: Any, name: str) -> str:
     return str(value)
 
 
-def _names(value: Any, name: str, form: re.Pattern[str] = NAME, noun: str = "names") -> tuple[str, ...]:
-    """Parse a list of names. The command line and AWX's surveys give it as text."""
-    names = value.replace(",", " ").split() if isinstance(value, str) else value
-    if not isinstance(names, (list, tuple)) or not all(
-        isinstance(item, str) and form.fullmatch(item) for item in names
-    ):
-        raise ValueError(f"Invalid {name} {value!r}: use a list of {noun}, or names separated by commas.")
-    return tuple(dict.fromkeys(map(str, names)))
-
-
-def _losses(value: Any, name: str) -> tuple[str, ...]:
-    losses = _names(value, name)
-    if not set(losses) <= set(LOSSES):
-        raise ValueError(f"Invalid {name} {value!r}: choose from {', '.join(LOSSES)}.")
-    return losses
-
-
 def _request(value: Any, name: str) -> str:
     """Parse the name of a request. Taken for a name, "false" would reboot every host."""
     text = str(value)
@@ -176,14 +156,14 @@ PARSERS: dict[SettingKind, Callable[[Any, str], Any]] = {
     "limit": _limit,
     "canary": _canary,
     "kubernetes": _kubernetes,
-    "names": _names,
-    "patterns": partial(_names, form=PATTERN, noun="names and shell patterns"),
-    "losses": _losses,
+    "names": parse_names,
+    "patterns": parse_patterns,
+    "losses": parse_losses,
     "tasks": _task_file,
     "request": _request,
     "gpus": _selects,
     "window": parse_windows,
     "period": parse_period,
     "moment": parse_moment,
-    "packages": partial(_names, form=PACKAGE, noun="package names, which may have * and ?"),
+    "packages": partial(parse_names, form=PACKAGE, noun="package names, which may have * and ?"),
 }

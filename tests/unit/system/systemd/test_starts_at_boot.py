@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Whether a boot starts a unit. tests/real/systemd/test_starts_at_boot.py boots the same units."""
+"""Whether a boot starts a unit. tests/real/systemd/test_starts_at_boot.py compares it with a real boot."""
 
 from __future__ import annotations
 

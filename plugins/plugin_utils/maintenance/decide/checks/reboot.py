@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from .....module_utils.tenants.model import Kind, Tenant
-from .....module_utils.tenants.table import Action, Verdict, blockers, with_verdict
+from .....module_utils.tenants.table import Action, blockers
 from .....module_utils.tenants.waivers import Waivers
 from ...model.blocker import PACKAGES_UNAVAILABLE, Reason, Remedy
 from ..remedies import describe_owners, describe_users
@@ -23,7 +23,7 @@ def host_has_hold_or_vm(situation: Situation) -> Reason | None:
     pods_will_leave = situation.options.drain.evicts and situation.moment is not Moment.DRAINED
     has_pods = any(tenant.kind is Kind.POD for tenant in situation.tenants)
     waiver = situation.cordon_waiver if pods_will_leave or not has_pods else Waivers.NONE
-    servers = {guest.pid for guest in situation.guests(servers=True)}
+    servers = {guest.pid for guest in situation.server_guests}
     found = blockers([it for it in situation.remaining if it.pid not in servers], Action.ROLLOUT, waivers=waiver)
     if situation.facts.node and not pods_will_leave and not blockers(found, Action.ROLLOUT, waivers=Waivers.CORDON):
         return describe_owners(
@@ -51,9 +51,7 @@ def workload_remains_after_drain(situation: Situation) -> Reason | None:
 
 def _workloads(situation: Situation) -> Sequence[Tenant]:
     """Return the workloads that the reboot waits for."""
-    if situation.options.workloads.ignore_processes:
-        return ()
-    return with_verdict(situation.remaining, Action.ROLLOUT, Verdict.DRAIN, waivers=situation.waivers | Waivers.LISTING)
+    return () if situation.options.workloads.ignore_processes else situation.ended.gpu_users
 
 
 def driver_update_would_break_cdi_spec(situation: Situation) -> Reason | None:

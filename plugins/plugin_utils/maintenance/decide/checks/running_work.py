@@ -11,14 +11,13 @@ from collections.abc import Collection
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
 from .....module_utils.system.maintenance.abilities import GUESTS, MOUNTS
-from .....module_utils.system.maintenance.paused import MOUNT
-from ....sentences import join_lines
+from ....sentences import join_lines, sentences
 from ...model.blocker import Reason
 from ...model.names import MAX_WORKLOADS, describe_by_clause
 from ...model.work import WorkKind
 from ..occupancy import local_jobs, using_driver
 from ..regressions import advise_accepting
-from ..remedies import advise_ending_jobs, advise_guest_declaration
+from ..remedies import advise_ending_jobs, advise_guest_declaration, advise_server_declaration
 from ..situation import Moment, Situation
 
 
@@ -27,6 +26,8 @@ def job_would_survive_drain(situation: Situation) -> Reason | None:
     if _is_decided_after_drain(situation):
         return None
     awaited = {tenant.pid for tenant in local_jobs(situation.tenants)}
+    timeout = situation.options.drain.drain_timeout  # most jobs of cron and of timers are short
+    awaited.update(pid for job in situation.ended.jobs if job.age is not None and job.age < timeout for pid in job.pids)
     if situation.awaits_slurm_jobs:  # such as one that srun has started from a login
         awaited.update(pid for program in situation.facts.users.work if not program.is_declared for pid in program.pids)
     return _describe([name for name, pids in situation.jobs().items() if pids.isdisjoint(awaited)], situation)
@@ -40,17 +41,17 @@ def job_remains_after_drain(situation: Situation) -> Reason | None:
 def guest_would_be_lost(situation: Situation) -> Reason | None:
     """A reboot would end a virtual machine that is a job, or a server that nothing starts again."""
     options = situation.options
-    if not _will_reboot(situation) or _is_decided_after_drain(situation):
+    if not will_reboot(situation) or _is_decided_after_drain(situation):
         return None
     if options.workloads.protects_declared_jobs:
         override = advise_ending_jobs(options)
         if error := situation.facts.error("guests"):
             return Reason(f"Cannot tell whether a virtual machine runs: {error}", override)
-        if jobs := sorted(guest.name for guest in situation.guests(servers=False)):
+        if jobs := sorted(guest.name for guest in situation.ended.guests):
             problem = f"A reboot would end these virtual machines: {join_first(jobs, MAX_WORKLOADS)}."
             return Reason(problem, join_lines(advise_guest_declaration(jobs, options), override))
-    manual = [guest.name for guest in situation.guests(servers=True) if guest.lacks_autostart]
-    if not manual or GUESTS in options.verification.ignore_lost:
+    manual = [guest.name for guest in situation.ended.stranded_guests]
+    if not manual:
         return None
     commands = "; ".join(f"virsh autostart {shlex.quote(name)}" for name in manual)
     return Reason(
@@ -62,8 +63,8 @@ def guest_would_be_lost(situation: Situation) -> Reason | None:
 def mount_would_be_lost(situation: Situation) -> Reason | None:
     """After a reboot, a container would start on the empty mount point of a share that was mounted by hand."""
     options = situation.options
-    mounts = {it.name: it.why for it in situation.facts.users.work if it.name.startswith(f"{MOUNT} /")}
-    if not mounts or MOUNTS in options.verification.ignore_lost or not _will_reboot(situation):
+    mounts = {it.name: it.why for it in situation.ended.mounts}
+    if not mounts or not will_reboot(situation):
         return None
     return Reason(
         f"A reboot would lose {describe_by_clause(mounts)}",
@@ -80,7 +81,7 @@ def _is_decided_after_drain(situation: Situation) -> bool:
 
 def _describe(jobs: Collection[str], situation: Situation) -> Reason | None:
     options = situation.options
-    if not (options.workloads.protects_declared_jobs and _will_reboot(situation)):
+    if not (options.workloads.protects_declared_jobs and will_reboot(situation)):
         return None
     override = advise_ending_jobs(options)
     if error := situation.facts.error("work"):
@@ -88,13 +89,14 @@ def _describe(jobs: Collection[str], situation: Situation) -> Reason | None:
     if not jobs:
         return None
     names = join_first(sorted(jobs), MAX_WORKLOADS)
-    fix = f"Run again when they have ended. {override}"
-    if any(program.may_be_server and program.job in jobs for program in situation.facts.users.work):
-        fix = join_lines(fix, f"If one is a server, name its container or service in {options.servers_variable}.")
+    programs = [program for program in situation.ended.jobs if program.job in jobs][:MAX_WORKLOADS]
+    evidence = sentences(*(f"{it.evidence[:1].upper()}{it.evidence[1:]}" for it in programs))
+    declaration = advise_server_declaration([program.server for program in programs if program.server], options)
+    fix = join_lines(evidence, f"Run again when they have ended. {override}", declaration)
     return Reason(f"The reboot would end these jobs: {names}.", fix)
 
 
-def _will_reboot(situation: Situation) -> bool:
+def will_reboot(situation: Situation) -> bool:
     """Return whether the work is known to need a reboot."""
     kinds = situation.work.kinds
     if situation.moment in Moment.MID_CHANGE | Moment.REBOOT or kinds & (WorkKind.REBOOT | WorkKind.RESET_BY_REBOOT):

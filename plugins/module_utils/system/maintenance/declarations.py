@@ -5,12 +5,17 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
-from ...system.docker import Container
-from ...system.maintenance.paused import JOB, SERVER
+from .paused import JOB, SERVER
+
+if TYPE_CHECKING:
+    from ..docker import Container
+
+PROCESS = "process:"  # begins the pattern of a program, which no other pattern matches
 
 
 class Declarations(NamedTuple):
@@ -22,6 +27,19 @@ class Declarations(NamedTuple):
     def of_service(self, unit: str) -> str:
         """Return SERVER, JOB or ""."""
         return self._of_names(unit, unit.removesuffix(".service"))
+
+    def of_guest(self, name: str) -> str:
+        """Return SERVER, JOB or ""."""
+        return self._of_names(name)
+
+    def of_program(self, *names: str) -> str:
+        """Return SERVER, JOB or "" for a process with this program or script."""
+        servers, jobs = ([it.removeprefix(PROCESS) for it in patterns if it.startswith(PROCESS)] for patterns in self)
+        return Declarations(servers, jobs)._of_names(*names)
+
+    @property
+    def has_programs(self) -> bool:
+        return any(pattern.startswith(PROCESS) for pattern in (*self.servers, *self.jobs))
 
     def singles_out_job(self, unit: str) -> bool:
         """Return whether a service is a job by a pattern that, unlike "*", leaves the system's own services out."""
@@ -46,6 +64,11 @@ class Declarations(NamedTuple):
             if any(fnmatchcase(name, pattern) for name in names for pattern in patterns):
                 return kind
         return ""
+
+
+def to_pattern(name: str) -> str:
+    """Return a pattern that matches the name. The lists take no spaces, which a name may have."""
+    return re.sub(r"[^\w.@:-]", "?", name)
 
 
 def _selective(patterns: Sequence[str]) -> list[str]:

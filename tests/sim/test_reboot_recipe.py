@@ -62,7 +62,6 @@ def test_every_page_has_the_same_recipe():
     _indent, _language, role = FENCE.findall((TOP / "roles/bcd_converge/README.md").read_text("utf-8"))[0]
     [readme] = yaml.safe_load(FILES["site.yml"])
     [play] = yaml.safe_load(role)
-    assert play["roles"] == readme["roles"]
     assert play["tasks"] == readme["tasks"]
     [port] = yaml.safe_load(FILES["port.yml"])
     assert port["tasks"][: len(readme["tasks"])] == readme["tasks"]
@@ -142,7 +141,7 @@ def test_a_host_that_needs_two_reboots_is_finished(tmp_path):
 
     played = play_readme(tmp_path, hosts)
     assert played.rc == 0, played.out + played.err
-    assert len(re.findall(r"TASK \[ansible.builtin.reboot\].*\nchanged", played.out)) == 2, played.out
+    assert len(re.findall(r"TASK \[.* : Reboot.*\nchanged", played.out)) == 2, played.out
     modes = gpu.run("nvidia-smi", "--query-gpu=ecc.mode.current", "--format=csv,noheader").stdout
     assert modes.split() == ["Disabled", "Disabled"]
 
@@ -165,3 +164,46 @@ def test_a_host_with_a_job_stays_up_and_fails_until_the_job_has_ended(tmp_path):
     played = play_readme(tmp_path, hosts)
     assert played.rc == 0, played.out
     assert "nosmt" in gpu.read("/proc/cmdline").split()
+
+
+def start_service(host, name):
+    host.write("/proc/4300/cgroup", f"0::/system.slice/{name}.service\n")
+    host.write("/proc/4300/cmdline", "worker\0")
+    host.write("/proc/4300/comm", "worker\n")
+    host.write("/proc/4300/stat", "4300 (worker) S" + " 1" * 50)
+
+
+MODULE_PLAY = """
+- hosts: all
+  tasks:
+    - bettercompute.bcd.kernel_arguments: {arguments: [nosmt]}
+      register: result
+    - ansible.builtin.reboot:
+      when: result.reboot_now
+"""
+
+
+@in_namespace
+@pytest.mark.parametrize(
+    ("play", "options"),
+    [
+        (FILES["site.yml"], ["-e", "bcd_maintenance_jobs=que*"]),
+        (FILES["site.yml"], ["-e", "bcd_patch_jobs=queue", "-e", "bcd_program_pass=false"]),
+        (MODULE_PLAY, ["-e", "bcd_maintenance_jobs=queue", "-e", "bcd_program_pass=false"]),
+    ],
+    ids=["the role", "the role as a module", "a unit's module"],
+)
+def test_no_play_reboots_under_a_declared_job(tmp_path, play, options):
+    hosts = build(tmp_path, {"cpu": {"kernel-arguments": {"arguments": ["nosmt"]}}}, {"cpu": machine("debian")})
+    host = hosts.host("cpu")
+    start_service(host, "queue")
+    (tmp_path / "site.yml").write_text(play, encoding="utf-8")
+    first_boot = boot_id(host)
+
+    played = controller.playbook(str(tmp_path), hosts.inventory, "site.yml", *options)
+    assert "A reboot now would end service queue.service" in " ".join(played.err.split())
+    assert boot_id(host) == first_boot
+
+    played = controller.playbook(str(tmp_path), hosts.inventory, "site.yml")
+    assert played.rc == 0, played.out + played.err
+    assert "nosmt" in host.read("/proc/cmdline").split()

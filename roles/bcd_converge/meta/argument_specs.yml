@@ -181,3 +181,12 @@ argument_specs:
         description: The name under which the host appears in the run's custom statistics.
         type: str
         default: "{{ inventory_hostname }}"
+  with_reboots:
+    short_description: Converge all units of a host, and reboot it as they need
+    version_added: 3.0.0
+    author:
+      - bettercompute (@bettercompute)
+    description:
+      - Runs the entry point V(main), and takes the same variables. While its result has C(reboot_now), reboots the host
+        with M(ansible.builtin.reboot) and runs it again, at most twice. Fails a host that is still unfinished.
+      - Drains nothing, and never reboots under a job. For hosts in service, use the playbook C(reboot).

@@ -95,7 +95,7 @@ def install_release(folder, *more):
 
 @contextmanager
 def input_of_release(trees):
-    """Give the release an asked.json of its own on these hosts, because it refuses one in a newer format."""
+    """Give the release an asked.json of its own on these hosts, because it drops the keys that it does not know."""
     paths = [Path(tree, "var/lib/bcd-hostconfig/asked.json") for tree in trees]
     for path in paths:
         path.rename(path.with_suffix(".checkout"))

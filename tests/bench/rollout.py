@@ -68,7 +68,7 @@ def counted_pool(hosts, is_release=False):
             version = {"ANSIBLE_COLLECTIONS_PATH": install_release(Path(folder, "release"))} if is_release else {}
 
             class PoolOfVersion(Pool):
-                environment = version  # also for the first converge: a release refuses a newer asked.json
+                environment = version  # also for the first converge: each version writes its own asked.json
 
             pool = PoolOfVersion(Path(folder), hosts)
             pool.within = ("sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller")))

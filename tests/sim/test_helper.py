@@ -26,6 +26,7 @@ from tests.sim.host import SimulatedHost
 from tests.sim.kube_profiles import KUBERNETES
 from tests.sim.machine import at
 from tests.sim.marks import with_accounts
+from tests.sim.test_reboot_recipe import start_service
 from tests.sim.test_role_converge import Ran, Site, states
 from tests.sim.tree import PROFILES, build, copy
 
@@ -252,6 +253,18 @@ def test_check_converge_and_plan_work_without_sudo(tmp_path: Path) -> None:
 
 
 @newest_core
+def test_the_declared_jobs_reach_the_helper(tmp_path: Path) -> None:
+    site = as_account(tmp_path)
+    start_service(site.host, "queue")
+    units = {"cpu": {"isolate": "1"}}
+    with site.host.helper():
+        declared = play(site, CONVERGE, bcd_converge_units=units, bcd_maintenance_jobs=["queue"])
+        undeclared = play(site, CONVERGE, bcd_converge_units=units)
+    assert declared.rc == 0, declared.text
+    assert declared.status["units"][0]["pending"][0]["running_work"] == ["service queue.service"]
+    assert undeclared.status["reboot_now"]
+
+
 def test_the_account_has_no_privileges_without_the_helper(tmp_path: Path) -> None:
     """What the tests above show is the helper's work: the account has no right of its own."""
     site = as_account(tmp_path)

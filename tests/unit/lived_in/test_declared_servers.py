@@ -9,6 +9,7 @@ from functools import partial
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.unverified import saved_baseline
 from tests.unit.fakes.sick_host import xid
 from tests.unit.fakes.systemd import IDLE
 from tests.unit.lived_in.docker_server import DockerServer
@@ -64,6 +65,15 @@ def test_a_server_includes_its_parts(host, reboot, pattern):
     host.services.start(CLUSTER)
     add(host, f"/system.slice/system-postgresql.slice/{CLUSTER}", "postgres")
     assert f"{CLUSTER} has failed" in reboot(servers=[pattern], hook=failing(host, CLUSTER)).stats["failed"][NAME]
+
+
+def test_a_star_covers_a_server_that_the_default_target_wants(host, reboot):
+    wants = "/etc/systemd/system/{}.target.wants/" + NGINX
+    host.links[wants.format("default")] = host.links.pop(wants.format("multi-user"))
+    records = []
+    hook = after("save_baseline", lambda: records.append(saved_baseline(host)))
+    reboot(servers=["*"], hook=hook)
+    assert f"service {NGINX}" in records[0]["servers"]
 
 
 def test_a_server_that_was_down_may_stay_down(host, reboot):

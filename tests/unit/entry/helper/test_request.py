@@ -377,3 +377,11 @@ def test_a_parsed_request_holds_exactly_the_sent_values(sent: dict[str, Any], mo
     for name, value in getattr(found, "params", found._asdict()).items():
         if name in whole and name not in ("assignments", "passthrough", "instances"):
             assert value == whole[name]
+
+
+@pytest.mark.parametrize("sent", [UNIT, SECTION])
+def test_declarations_are_bounded_lists_of_text(sent: dict[str, Any]) -> None:
+    assert read({**sent, "jobs": ["batch-*"]}).options.jobs == ["batch-*"]
+    assert "Invalid servers" in refused({**sent, "servers": [7]})
+    assert "Invalid jobs" in refused({**sent, "jobs": ["x" * 257]})
+    assert "the limit is 4096" in refused({**sent, "ignore_lost": ["mounts"] * 4097})

@@ -157,6 +157,7 @@ def test_a_host_with_a_job_stays_up_and_fails_until_the_job_has_ended(tmp_path):
     played = play_readme(tmp_path, hosts)
     assert played.rc == 2, played.out
     assert "A reboot now would end process 4242" in " ".join(played.err.split())
+    assert "A reboot would end process 4242 (python3). kernel-arguments: " in " ".join(played.out.split())
     assert boot_id(gpu) == first_boot
 
     with gpu.gpus() as gpus:
@@ -184,6 +185,7 @@ MODULE_PLAY = """
 
 
 @in_namespace
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("play", "options"),
     [

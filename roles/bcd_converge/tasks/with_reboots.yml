@@ -24,5 +24,11 @@
 
 - name: Fail a host that is unfinished
   ansible.builtin.fail:
-    msg: "{{ bcd_converge_status.section.message }}"
+    msg: >-
+      {{ bcd_converge_work and 'A reboot would end ' ~ bcd_converge_work ~ '. ' }}{{
+      bcd_converge_status.section.message }}
+  vars:
+    bcd_converge_work: >-
+      {{ bcd_converge_status.units | map(attribute='pending') | flatten
+         | map(attribute='running_work', default=[]) | flatten | unique | join('; ') }}
   when: bcd_converge_status.converge_again | default(false)

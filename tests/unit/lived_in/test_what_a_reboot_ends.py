@@ -132,6 +132,16 @@ def share_by_hand(host):
     host.links[f"/proc/{add(host, '/system.slice/index.service', 'index')}/cwd"] = "/srv/models"
 
 
+def service_of_lingering_user(host):
+    host.put("/var/lib/systemd/linger/1000", "")
+    within(f"{USERS_SLICE}/app.slice/sync.service", "sync")(host)
+
+
+def service_of_desktop(host):
+    host.put("/usr/lib/systemd/user/pipewire.service", "[Service]\n")
+    within(f"{USERS_SLICE}/session.slice/pipewire.service", "pipewire")(host)
+
+
 def own_session(host):
     """bcd runs below a script, beside a computation."""
     shell = chain(host, LOGIN, "-bash")
@@ -153,6 +163,18 @@ JOBS = {
     "under sudo": Row(login("sudo dd", "dd", cores=0, megabytes=50), "dd in a login"),
     "a loop in the shell": Row(login("convert a b"), "convert in a login"),
     "from an editor's terminal": Row(login("nvim", "bash", "cargo build"), "cargo in a login"),
+    "an editor's command": Row(login("vim", "python3 main.py"), "python3 main.py in a login"),
+    "a command of Ansible": Row(
+        login("python3 /bin/ansible-playbook", "python3 /tmp/AnsiballZ_command.py", "make"), "make"
+    ),
+    "an upload": Row(within(LOGIN, "sshd-session:~ana@notty", "sshd-session:~ana@internal-sftp"), "in a login"),
+    "a user's service": Row(within(f"{USERS_SLICE}/app.slice/sim.service", "octave"), "octave in service sim.service"),
+    "declared by its interpreter": Row(idle_login("python3 w.py"), "python3 w.py", {"jobs": ["process:python3"]}),
+    "beyond a declared interpreter": Row(login("python3 main.py"), "python3 main.py", {"servers": ["process:python3"]}),
+    "training below a server": Row(
+        idle_login("runner", "python3 train.py"), "train.py", {"servers": ["process:runner"]}
+    ),
+    "a shell below a server": Row(login("runner", "bash", "make"), "make", {"servers": ["process:runner"]}),
     "git": Row(login("git clone url"), "git in a login"),
     "a stalled training run": Row(idle_login("python3 train.py"), "python3 train.py in a login"),
     "a stalled subcommand": Row(idle_login("python3 /bin/yolo train"), "python3 yolo in a login"),
@@ -194,13 +216,17 @@ NO_JOBS = {
     "a shell": Row(idle_login()),
     "an idle program": Row(login("python3", cores=0.09, megabytes=0.9)),
     "ssh train": Row(idle_login("ssh train")),
+    "a training script in a pager": Row(idle_login("more train.py")),
+    "a training script elsewhere": Row(idle_login("ssh train tail -f train.sh")),
+    "the logs of compose up": Row(login("docker compose up")),
+    "a lingering user's service": Row(service_of_lingering_user),
     "an editor": Row(login("vim train.py")),
     "an editor's language server": Row(login("nvim", "rust-analyzer")),
     "top": Row(login("top")),
     "watch": Row(login("watch du", "du")),
     "tmux": Row(within(LOGIN, "tmux:~server")),
     "a display": Row(within(LOGIN, "Xvnc :1")),
-    "a desktop's own service": Row(within(f"{USERS_SLICE}/session.slice/pipewire.service", "pipewire")),
+    "a desktop's own service": Row(service_of_desktop),
     "Ansible in a login": Row(login("python3 /usr/bin/ansible-playbook train.yml", "ssh gpu-02")),
     "Ansible under cron": Row(cron("python3 /usr/bin/ansible-pull -U url")),
     "bcd itself": Row(own_script),
@@ -368,3 +394,12 @@ def test_a_pod_in_which_someone_works_is_a_job(host, site, name):
     assert f"{name} in pod default/lab-0" in work
     assert f"{name} in pod default/lab-0" in run.stats["left_out"][NAME]
     assert run.stats["reasons"] == {NAME: "JobsRunning"}
+
+
+@on("docker")
+@pytest.mark.parametrize("command", ["python3 -c pass", "bash -s pipe"])
+def test_no_advice_covers_every_script(host, site, command):
+    login(command)(host)
+    for answer in answers(site):
+        assert "in a login" in answer
+        assert "process:" not in answer

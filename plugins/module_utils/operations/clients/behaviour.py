@@ -21,23 +21,28 @@ from ...tenants.model import is_desktop
 from .activity import Load, sample, total
 from .commands import (
     ANSIBLE,
-    ANY_SHELL,
+    ANSIBLE_COMMAND,
     EDITOR,
     HELPER,
+    LANGUAGE_SERVER,
     NOTEBOOK_PART,
     RUNNER,
+    SFTP,
     SHELL,
     SHELLS,
     VIEWER,
     is_session,
 )
+from .compose import UP
 from .jobs import loops, running_cells, training_runs
 from .model import Process
 from .places import Place
 from .trees import Tree
 
 MONITORS = programs_of(*Role)
+TOOLS = (VIEWER, LANGUAGE_SERVER, NOTEBOOK_PART, ANSIBLE)
 REMOTE_DISPLAY = re.compile(r"X\w*vnc|Xvfb|xrdp.*")
+TOO_GENERAL = rf"{SHELLS}|python[\d.]*|sshd.*"  # to declare one a server would cover the jobs of others
 TRAINS = "looks like a training run"
 RUNS_CELL = "runs a notebook cell"
 IS_IN_BATCH = "was started by a batch system"
@@ -61,14 +66,26 @@ class Verdicts:
         self.jobs = self._find_known_jobs()
 
     def _declared(self, kind: str) -> list[Process]:
+        """An interpreter's name makes all its scripts jobs, but none of them a server."""
+        tree = self._tree
         declarations = self._judge.declarations
-        members = self._tree.members if declarations.has_programs else ()
-        return [process for process in members if declarations.of_program(*self._tree.names(process)) == kind]
+        found = []
+        for process in tree.members if declarations.has_programs else ():
+            script = tree.script(process)
+            names = [script] if script and kind == SERVER else [script, *tree.names(process)]
+            if declarations.of_program(*filter(None, names)) == kind:
+                found.append(process)
+        return found
 
     @cached_property
     def _exempt(self) -> set[Process]:
-        spared = {process for process in self._tree.members if process.pid in self._judge.spared}
-        return spared.union(self.place.servers, self._tree.with_children(self._declared(SERVER)))
+        """A declared server includes its children, but neither a training run nor what a user starts in its shell."""
+        tree = self._tree
+        servers = set(self._declared(SERVER))
+        below = tree.with_children(servers) - servers
+        others = [process for process in below if process in self._training or SHELL.match(tree.command(process))]
+        spared = {process for process in tree.members if process.pid in self._judge.spared}
+        return spared.union(self.place.servers, servers, below - tree.with_children(others))
 
     @cached_property
     def _training(self) -> list[Process]:
@@ -120,8 +137,8 @@ class Verdicts:
         place = self.place
         host = self._tree.host
         evidence = self.jobs[job]
-        name = self._tree.names(job)[-1]
-        server = "" if re.fullmatch(SHELLS, name) else PROCESS + to_pattern(name)  # a shell's would cover any script
+        name = self._tree.script(job) or job.program
+        server = "" if re.fullmatch(TOO_GENERAL, name) else PROCESS + to_pattern(name)
         if place.server and not (place.declared or self._tree.is_by_hand(job)):
             server = place.server
         return work._replace(
@@ -147,28 +164,29 @@ def _user_of(host: Host, process: Process) -> str:
 
 
 def _is_tool(tree: Tree, process: Process) -> bool:
-    """Return whether this is an editor, a monitor or Ansible, or one of their parts.
+    """Return whether this is an editor, or a part of a monitor, a language server or Ansible.
 
-    What an editor runs through a shell is its user's. A container's own `tail` adopts anything.
+    What an editor or Ansible's command module runs is its user's. A container's own `tail` adopts anything.
     """
+    if EDITOR.match(tree.command(process)):
+        return True
     is_by_hand = tree.is_by_hand(process)
-    has_shell = False
     for member in tree.line(process):
         command = tree.command(member)
         if SHELL.match(command) or tree.is_by_hand(member) != is_by_hand:
             break
-        if any(it.match(command) for it in (VIEWER, ANSIBLE, NOTEBOOK_PART)) or is_among(member.program, MONITORS):
+        if member != process and ANSIBLE_COMMAND.match(command):
+            break
+        if any(pattern.match(command) for pattern in TOOLS) or is_among(member.program, MONITORS):
             return True
-        if EDITOR.match(command):
-            return not has_shell
-        has_shell = has_shell or bool(ANY_SHELL.match(command))
     return False
 
 
 def _may_work(tree: Tree, process: Process, *, has_child: bool) -> bool:
-    """Terminals and displays only pass on the work of others. A shell may run a loop of short commands."""
+    """Terminals, displays and `compose up` only pass on the work of others. A shell may run a loop."""
     command = tree.command(process)
     if SHELL.match(command):
         return has_child or loops(tree, process)
     is_display = is_desktop(process.program) or REMOTE_DISPLAY.fullmatch(process.program)
-    return bool(command) and not (is_display or is_session(command) or HELPER.match(command))
+    is_relay = (is_session(command) or HELPER.match(command) or UP.search(command)) and not SFTP.match(command)
+    return bool(command) and not (is_display or is_relay)

@@ -48,8 +48,10 @@ EDITOR = _program(
     r"|\.(vscode|cursor)-server[^\0]*"
 )
 GIT = _program("git")
+LANGUAGE_SERVER = _program(r"rust-analyzer|clangd|ccls|gopls|(based)?pyright[-\w]*|[-\w]*(lsp|language-?server)[-\w]*")
+SFTP = re.compile(r"sshd(-\w+)?: [^\0]*@internal-sftp")
+ANSIBLE_COMMAND = re.compile(r"[^\0]*python[\d.]*\0[^\0]*/AnsiballZ_command\.py")
 ANSIBLE = re.compile(rf"{_program('ansible(-[a-z]+)?').pattern}|ssh: [^\0]* \[mux\]")  # with its shared connections
-ANY_SHELL = re.compile(rf"-?{DIRECTORY}({SHELLS})\0")
 # These only run the command in their arguments.
 RUNNER = re.compile(
     rf"{DIRECTORY}({SHELLS})\0{OPTIONS}-\w*c\0|{_program('flock|time(out)?|xargs|uv|conda|poetry').pattern}"
@@ -84,7 +86,9 @@ def is_server(command: str) -> bool:
 
 def is_training(command: str) -> bool:
     """Return whether the command looks like a training run, and does not merely show its script or bear its name."""
-    if not TRAINING.search(command):
+    # Without an interpreter, a script among the arguments is only a file, as for `more train.py`.
+    is_run = re.search(rf"(^|\0){INTERPRETER}", command) or LAUNCHER.search(command) or re.match(TRAIN_COMMAND, command)
+    if not TRAINING.search(command if is_run else command.partition("\0")[0]):
         return False
     return not any(pattern.match(command) for pattern in (EDITOR, GIT, VIEWER, HELPER, NOTEBOOK, NOTEBOOK_PART))
 

@@ -28,6 +28,7 @@ from .trees import ENTRYPOINT_TICKS, ContainerTree, LoginTree, Tree
 
 USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
 SESSIONS = "/run/systemd/sessions"
+LINGERING = "/var/lib/systemd/linger"  # a boot starts the systemd of these users
 # The launchers that run people's commands, and those of batch systems
 COMMAND_SERVICES = re.compile(r"(sshd?|crond?|atd|(serial-)?getty)[@.]")
 BATCH_SERVICES = re.compile(r"(pbs|lsfd|condor)[@.]")
@@ -79,7 +80,7 @@ def find_places(host: Host, processes: Sequence[Process], declarations: Declarat
         elif kind == "service":
             yield _service(name, Tree(host, members), declarations, everything)
         elif kind == "user":
-            yield _users_service(name, uid, Tree(host, members), declarations)
+            yield _users_service(name, uid, Tree(host, members), declarations, everything)
         elif kind == "container" and name not in known:
             yield _other_container(name, Tree(host, members))
         elif kind == "other":
@@ -206,18 +207,23 @@ def _in_scopes(processes: Sequence[Process]) -> list[Process]:
     return [process for process in processes if process.scope and not SYSTEM_SCOPES.match(process.scope)]
 
 
-def _users_service(name: str, uid: str, everything: Tree, declarations: Declarations) -> Place:
+def _users_service(name: str, uid: str, group: Tree, declarations: Declarations, everything: Tree) -> Place:
     """Only a home folder shows which of a user's services are enabled, and its server may hang."""
-    host = everything.host
-    tree = Tree(host, [process for process in everything.members if not process.container])
+    host = group.host
+    tree = Tree(host, [process for process in group.members if not process.container])
     files = (f"{folder}/{it}" for folder in USER_UNIT_DIRS for it in (name, re.sub(r"@.*\.", "@.", name)))
     is_job = declarations.singles_out_job(name)
     if AUTOMATIC.match(name) or (any(map(host.exists, files)) and not is_job):
         return Place(f"service {name}", tree, lists_users=False)
+    account = ContainerNames(host).account(uid)
+    manager = next(process for process in everything.members if process.manager == uid)
+    began_with_manager = group.members[0].started - manager.started < ENTRYPOINT_TICKS
+    returns = began_with_manager and host.exists(f"{LINGERING}/{account}")
+    is_from_run = host.exists(f"/run/user/{uid}/systemd/transient/{name}")
     return Place(
-        f"service {name} of user {ContainerNames(host).account(uid)}",
-        everything if is_job or not tree.members else tree,
-        one_offs=tree.members if host.exists(f"/run/user/{uid}/systemd/transient/{name}") else (),
+        f"service {name} of user {account}",
+        group if is_job or not tree.members else tree,
+        one_offs=tree.members if is_from_run or not (returns or _serves(tree)) else (),
         declared=JOB if is_job else "",
         why_lost=OF_USER,
     )

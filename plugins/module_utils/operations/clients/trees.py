@@ -33,9 +33,13 @@ class Tree:
         """Name the process for a message."""
         return describe(process.program, self.command(process))
 
+    def script(self, process: Process) -> str:
+        """Return the name of the script that an interpreter runs, or ""."""
+        return self.describe(process).removeprefix(process.program).strip()
+
     def names(self, process: Process) -> list[str]:
-        """Return its program and, if it has one, its script."""
-        return self.describe(process).split(" ", 1) if " " not in process.program else [process.program]
+        """Return the names of its program: that of its file, and the one by which it was called."""
+        return [process.program, self.command(process).partition("\0")[0].rpartition("/")[2]]
 
     def with_children(self, roots: Collection[Process]) -> set[Process]:
         """Return the members that are among these, or below one."""

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from ...module_utils.converge.options import DECLARATIONS
 from ..variables import UNSET, InvalidVariable, Variables, is_empty
 from .maintenance_settings import BY_OPTION
 
@@ -16,6 +17,10 @@ NAME = r"\w[\w.@:\\-]*"  # of a service or a container
 GLOB = r"([\w.@:\\*?-]|\[!?[\w.-]+\])+"
 PATTERN = f"({GLOB}/)?{GLOB}"  # a pod's has its namespace
 Parser = Callable[[Any, str], tuple[str, ...]]
+
+
+def has_declarations(values: Mapping[str, Any]) -> bool:
+    return any(name in values for option in DECLARATIONS for name in BY_OPTION[option].names("patch"))
 
 
 def read_declarations(variables: Variables) -> dict[str, list[str]]:

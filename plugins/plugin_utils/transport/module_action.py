@@ -17,7 +17,7 @@ from ...module_utils.engine.unit_names import ORDER
 from ...module_utils.installation import TASK_HOST, TASK_IS_ASYNC, TASK_IS_PRIVATE
 from ..next_command import complete_commands, complete_job_commands
 from ..roles.cut_values import check_task_values
-from ..roles.declarations import read_declarations
+from ..roles.declarations import has_declarations, read_declarations
 from ..roles.names import COLLECTION, check_names, refuse_maintenance_dry_run
 from ..templates import HAS_TRUST_TAGS, as_data
 from ..terminal.changes import describe_changes, describe_dropped_units
@@ -99,13 +99,10 @@ class ModuleAction(ActionBase):
 
     def _with_declarations(self, call: Call, task_vars: Mapping[str, Any]) -> Call:
         """Add the host's servers and jobs to a call whose result has `reboot_now`."""
-        if call.module not in PASS_MODULES or call.args.get("finds_work") is False:
-            return call
         values = target_variables(self._task.delegate_to, task_vars)
-        templar = self._templar if values is task_vars else self._templar.copy_with_new_env(available_variables=values)
-        declared = read_declarations(Variables(values, templar))
-        if not declared:
+        if call.module not in PASS_MODULES or call.args.get("finds_work") is False or not has_declarations(values):
             return call
+        declared = read_declarations(Variables(values, self._templar.copy_with_new_env(available_variables=values)))
         options = {**call.options, **DECLARATION_OPTIONS}
         return call._replace(args={**call.args, **declared}, options=options, is_private=True)
 

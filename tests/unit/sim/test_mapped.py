@@ -24,7 +24,7 @@ from tests.sim.tree import PROFILES
 
 # Methods of Host that need no mapping.
 USE_OTHER_METHODS = {"act", "apply", "ask", "ask_privately", "boot_id", "download", "_proxy_file"}
-WITHOUT_IO = {"clock", "predicts_output", "sleep", "time"}
+WITHOUT_IO = {"live", "clock", "predicts_output", "sleep", "time"}
 SIMULATED_IN_BOTH_MODES = {"unary"}
 
 

@@ -109,6 +109,10 @@ class TapeHost(Host):
     def time(self) -> Any:
         return self._value("time")
 
+    def live(self) -> Host:
+        """A second reading of the machine could not be replayed."""
+        return self
+
     def sleep(self, seconds: float) -> None:
         """Return at once: each query has one answer."""
 

@@ -30,7 +30,7 @@ def _agreeing_inputs(life):
     """Return the inventory, and each writer that contradicts none before it."""
     inputs = {"inventory": life.inventory.claims()}
     for writer in sorted(life.writers.states):
-        claims = life.writers.claims(writer)
+        claims = {**life.writers.claims(writer), **life.writers.listed_units(writer)}
         if all(agree(claims, others) for others in inputs.values()):
             inputs[writer] = claims
     return list(inputs)

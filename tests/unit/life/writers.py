@@ -61,6 +61,11 @@ class Writers:
         nulled = self.life.inventory.nulled_keys() if has_overrides else ()
         return {**_own_claims(writer, state), **{f"sysctl {key}": None for key in nulled}}
 
+    def listed_units(self, writer):
+        """A writer that empties its part of a unit still lists that unit, which contradicts another's `absent`."""
+        lists_unit = self.states[writer] == "absent" and writer in ("entry", *NAMES)
+        return {unit: True for unit in SHARED_UNITS if lists_unit and unit in BRINGS[writer]}
+
     def wanted(self):
         return {thing for writer in self.states for thing, value in self.claims(writer).items() if value}
 

@@ -12,7 +12,8 @@ minor_changes:
   - >-
     Maintenance - ``process:NAME`` in ``bcd_maintenance_servers`` or ``bcd_maintenance_jobs`` declares a program.
   - >-
-    Maintenance - the skip for a job names its process, its user and the evidence. ``kube_node`` returns them as ``work``.
+    Maintenance - the skip for a job names its process, its user and the evidence. ``kube_node`` returns them as
+    ``work``.
 bugfixes:
   - >-
     Reboots - ``patch``, ``reboot`` and ``reboot_now`` ended jobs without a GPU unless their name suggested training.

@@ -135,6 +135,7 @@ def running_work(host):
     return json.loads(host.run("cd /opt/bcd; python3 -B -", stdin=REBOOT_NOW).stdout)
 
 
+@pytest.mark.matrix  # it keeps every core busy for minutes; CI has tests/unit/lived_in/test_what_a_reboot_ends.py
 def test_the_host_is_patched_once_its_jobs_have_ended(host):
     start_healthy_programs(host)
     start_jobs(host)

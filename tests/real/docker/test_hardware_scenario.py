@@ -182,7 +182,7 @@ def test_it_passes_on_a_bare_host_with_nouveau_and_mig(owner):
     host.run(NOUVEAU)
     status, output = owner.run((*MAKE, *(f"{name}={value}" for name, value in CONFIRMED.items())))
     assert status == 0
-    assert re.search(r"TASK \[ansible.builtin.reboot\] \*+ changed", output)
+    assert re.search(r": Reboot, unless that would end running work\] \*+ changed", output)
     assert "Patched and verified (1)" in output
 
     folder, rows = owner.results()
@@ -244,6 +244,6 @@ def test_it_passes_on_a_host_with_one_gpu_and_a_driver(tmp_path, product, branch
         install_docker(owner.host)
         status, output = owner.run(MOLECULE)
         assert status == 0
-        assert not re.search(r"TASK \[ansible.builtin.reboot\] \*+ changed", output)
+        assert not re.search(r": Reboot, unless that would end running work\] \*+ changed", output)
         assert owner.results()[1]["Set a MIG layout, and remove it"] == mig
         assert leftovers(owner.host) == []

@@ -43,10 +43,21 @@ MONITORS = programs_of(*Role)
 TOOLS = (VIEWER, LANGUAGE_SERVER, NOTEBOOK_PART, ANSIBLE)
 REMOTE_DISPLAY = re.compile(r"X\w*vnc|Xvfb|xrdp.*")
 TOO_GENERAL = rf"{SHELLS}|python[\d.]*|sshd.*"  # to declare one a server would cover the jobs of others
-TRAINS = "looks like a training run"
-RUNS_CELL = "runs a notebook cell"
-IS_IN_BATCH = "was started by a batch system"
-IS_DECLARED = "is declared a job"
+
+
+class Evidence(NamedTuple):
+    """Why a process is a job, and what follows from that."""
+
+    text: str  # a predicate
+    may_be_server: bool = False
+    may_end_soon: bool = False  # if cron or a timer has started it
+    is_declared: bool = False
+
+
+TRAINS = Evidence("looks like a training run", may_be_server=True)
+RUNS_CELL = Evidence("runs a notebook cell", may_end_soon=True)
+IS_IN_BATCH = Evidence("was started by a batch system")
+IS_DECLARED = Evidence("is declared a job", is_declared=True)
 
 
 class Judge(NamedTuple):
@@ -91,7 +102,7 @@ class Verdicts:
     def _training(self) -> list[Process]:
         return training_runs(self._tree, SERVER if self.place.declared == SERVER else "")
 
-    def _find_known_jobs(self) -> dict[Process, str]:
+    def _find_known_jobs(self) -> dict[Process, Evidence]:
         tree = self._tree
         jobs = dict.fromkeys((it for it in self._training if self.place.counts_while_idle(it)), TRAINS)
         jobs.update(dict.fromkeys(running_cells(tree), RUNS_CELL))
@@ -117,7 +128,7 @@ class Verdicts:
             load = total([loads[process.pid] for process in members])
             if load.effort >= 1:
                 busiest = max(members, key=lambda process: loads[process.pid].effort)
-                self.jobs[self._name_giver(busiest)] = load.describe()
+                self.jobs[self._name_giver(busiest)] = Evidence(load.describe(), may_be_server=True, may_end_soon=True)
 
     def _name_giver(self, busiest: Process) -> Process:
         """Return the program that someone has asked for, such as make and not its compiler."""
@@ -143,10 +154,10 @@ class Verdicts:
             server = place.server
         return work._replace(
             job=f"{self._tree.describe(job)} in {place.title}",
-            evidence=f"process {job.pid} of user {_user_of(host, job)} {evidence}",
-            server="" if evidence in (RUNS_CELL, IS_IN_BATCH, IS_DECLARED) else server,
-            is_declared=evidence == IS_DECLARED,
-            age=read_age(host, job.pid) if place.is_recurring and evidence not in (TRAINS, IS_DECLARED) else None,
+            evidence=f"process {job.pid} of user {_user_of(host, job)} {evidence.text}",
+            server=server if evidence.may_be_server else "",
+            is_declared=evidence.is_declared,
+            age=read_age(host, job.pid) if place.is_recurring and evidence.may_end_soon else None,
         )
 
 

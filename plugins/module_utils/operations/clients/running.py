@@ -71,7 +71,9 @@ def find_running_work(host: Host, declarations: Declarations, ignore_lost: Colle
 
 
 def _describe_job(job: Work) -> str:
-    return f"{job.describe()}, unless bcd_maintenance_servers has {job.server}" if job.server else job.describe()
+    advice = f"if it is a server, add {job.server} to bcd_maintenance_servers" if job.server else ""
+    remarks = "; ".join(filter(None, (job.evidence, advice)))
+    return f"{job.job} ({remarks})" if remarks else job.job
 
 
 def _restarted(host: Host, clients: Sequence[Client], declarations: Declarations) -> Iterator[Client]:

@@ -88,7 +88,7 @@ class ActionModule(RoleSectionAction):
             self.batch.save(host.values["inventory_hostname"])
         else:
             result = self._run_section("host_section", options, host)
-        if _precedes_holds(host) and (released := self._release_holds(result, host)):
+        if _precedes_holds(host) and (released := self._release_holds(result, options, host)):
             if is_check:
                 result = self._run_section("host_section", {**options, "planned_releases": released}, host)
             else:
@@ -98,12 +98,23 @@ class ActionModule(RoleSectionAction):
         result = with_converge_again(result, is_check=is_check)
         return add_warnings(without_state_files(result), describe_skipped(tags, lambda: named_units(options)))
 
-    def _release_holds(self, result: dict[str, Any], host: Variables) -> list[str]:
-        """Release the dropped holds if a unit may wait for them, and return their allocations."""
+    def _release_holds(self, result: dict[str, Any], options: dict[str, Any], host: Variables) -> list[str]:
+        """Release the dropped and the moving holds if a unit may wait for them, and return their allocations."""
         if not releases.may_wait_for_release(result, host):
             return []
+
+        def run_holds(**arguments: Any) -> Any:
+            return load_action(self, "bettercompute.bcd._devices", arguments).run(task_vars=dict(host.values))
+
         try:
-            holds = load_action(self, "bettercompute.bcd._devices", {"release": True}).run(task_vars=dict(host.values))
+            dropped = run_holds(predict=[]).get("released", [])
+            moving = releases.moving_holds(
+                result,
+                dropped,
+                lambda changes: run_holds(predict=changes),
+                lambda names: self._predict_units({**options, "planned_releases": names}, host),
+            )
+            holds = run_holds(release=[*dropped, *moving]) if dropped or moving else {}
         except InvalidVariable:  # the holds' task reports it
             return []
         if holds.get("released") and not self._task.check_mode:
@@ -111,6 +122,14 @@ class ActionModule(RoleSectionAction):
             batch.answers = releases.to_answers(holds)
             batch.save(host.values["inventory_hostname"])
         return list(holds.get("released", ()))
+
+    def _predict_units(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        was_check = self._task.check_mode
+        self._task.check_mode = True
+        try:
+            return self._run_section("host_section", options, host)
+        finally:
+            self._task.check_mode = was_check
 
     def _join(self, first: dict[str, Any], options: dict[str, Any], host: Variables) -> dict[str, Any]:
         """Run a second pass with the join token, which is looked up here and nowhere else."""

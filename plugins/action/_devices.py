@@ -37,7 +37,8 @@ NO_HOLDS = dict.fromkeys(("assignments", "signed_spec", "passthrough", "instance
 class ActionModule(cdi_holds.ActionModule):
     """Hold the host's devices and deliver the events. With `plan`, a failed assignment does not fail the task.
 
-    With `release`, it only releases holds, ahead of the role's own task.
+    Ahead of the role's own task, `predict` only predicts the pass after a list of planned changes, and `release` only
+    releases a list of allocations.
     """
 
     OPTIONS = ROLE_OPTIONS
@@ -46,7 +47,7 @@ class ActionModule(cdi_holds.ActionModule):
     _supports_async = False
 
     def _is_summarized(self) -> bool:
-        return bool(self._task.args.get("plan") or self._task.args.get("release"))
+        return bool(self._task.args.get("plan") or self._task.args.get("release") or "predict" in self._task.args)
 
     def _run_task(self, call: Call, task_vars: dict[str, Any]) -> Any:
         host = Variables(task_vars, self._templar, self._task)
@@ -78,8 +79,10 @@ class ActionModule(cdi_holds.ActionModule):
             if not self._task.check_mode and devices.delivers_conditions(host):
                 return self._deliver_conditions(host)
             return skipped(NOT_MANAGED)
+        if "predict" in call.args:
+            return self._predict({**options, "fail_on": "never", "planned_changes": call.args["predict"] or None}, host)
         if call.args.get("release"):
-            return self._release(options, host)
+            return self._release(call.args["release"], options, host)
         if call.args.get("plan"):
             return self._run_after_units(options, host, "bcd_plan")
         return self._converge({**options, **acknowledgement}, host)
@@ -88,7 +91,7 @@ class ActionModule(cdi_holds.ActionModule):
         """Run the pass, and deliver its events before the task fails."""
         fail_on = devices.read_fail_on(host)
         url = devices.read_events_url(host)
-        result = self._run_after_units(options, host, "bcd_converge_status")
+        result = self._run_after_units(devices.with_all_events(options, url), host, "bcd_converge_status")
         if "section" not in result:
             return _acknowledged(result)
         if self.batch:
@@ -109,12 +112,8 @@ class ActionModule(cdi_holds.ActionModule):
                 options = {**options, "planned_changes": changes}
         return self._run_holds(options, host)
 
-    def _release(self, options: dict[str, Any], host: Variables) -> dict[str, Any]:
-        """Release the holds that a whole pass would release, and bind none."""
-        planned = self._predict({**options, "fail_on": "never"}, host)
-        leaving = [{"allocation_id": name} for name in planned.get("released", ())]
-        if not leaving:
-            return {"changed": False}
+    def _release(self, allocations: list[str], options: dict[str, Any], host: Variables) -> dict[str, Any]:
+        leaving = [{"allocation_id": name} for name in allocations]
         absent = {"assignments": leaving, "state": "absent", "fail_on": "never"}
         return self._run_holds({**options, **NO_HOLDS, **absent}, host)
 
@@ -163,8 +162,7 @@ def first_request(task: Any, host: Variables) -> Request | None:
         options = devices.read_holds_options(host, ActionModule.OPTIONS, check)
         acknowledgement = {} if check else devices.read_acknowledgement(host)
         if options is not None:
-            devices.read_events_url(host)  # an invalid variable must stop the pass
-            options = {**options, **acknowledgement}
+            options = devices.with_all_events({**options, **acknowledgement}, devices.read_events_url(host))
         elif acknowledgement:
             options = _describing(acknowledgement)
         elif (node := read_node_spec(host)) and (check or not devices.delivers_conditions(host)):

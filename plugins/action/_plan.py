@@ -15,7 +15,7 @@ from ..plugin_utils.ansible_internals.actions import load_action, remove_tempora
 from ..plugin_utils.ansible_internals.values import warning_text
 from ..plugin_utils.fleet.discovery import DISCOVERY, needs_discovery
 from ..plugin_utils.node_spec.reply import with_reply
-from ..plugin_utils.roles.releases import may_wait_for_release
+from ..plugin_utils.roles.releases import may_wait_for_release, moving_holds
 from ..plugin_utils.roles.tags import runs_untagged
 from ..plugin_utils.templates import as_data
 from ..plugin_utils.transport.action import skipped
@@ -67,10 +67,23 @@ class ActionModule(RoleSectionAction):
         if not has_holds:
             return
         self._plan_holds(host)
-        if (released := self.parts[HOLDS].get("released")) and may_wait_for_release(self.parts[UNITS], host):
-            self.batch = Batch()
+        if released := self._find_releases(host):
             self._add(UNITS, partial(self._plan_units, host, is_first=False, planned_releases=released))
             self._plan_holds(host)
+
+    def _find_releases(self, host: Variables) -> list[str]:
+        """Return the holds that `converge` would release before it tries the units again."""
+        if not may_wait_for_release(self.parts[UNITS], host):
+            return []
+        self.batch = Batch()
+        dropped = self.parts[HOLDS].get("released", [])
+        moving = moving_holds(
+            self.parts[UNITS],
+            dropped,
+            lambda changes: self._run(HOLDS, {"predict": changes}, host),
+            lambda names: self._plan_units(host, is_first=False, planned_releases=names),
+        )
+        return [*dropped, *moving]
 
     def _plan_units(self, host: Variables, is_first: bool, **options: Any) -> Any:
         """Return what a task of its own would. `is_first` means the first part of a NodeStatus."""

@@ -34,12 +34,11 @@ options:
           - The consumer of the devices. Use V(BINDING_HOLD) for a workload manager on the host, or
             V(BINDING_KUBERNETES) for the kubelet's device plugins.
           - Any other value fails the assignment with V(unsupported-binding).
-          - Required with O(state=present).
+          - Defaults to V(BINDING_HOLD). A NodeSpec has to set it.
         type: str
       devices:
         description:
-          - The devices to hold. M(bettercompute.bcd.host_info) lists the GPUs and MIG devices in
-            RV(ignore:ansible_facts.bcd.gpus[].atoms).
+          - The devices to hold. An entry has a C(count) of devices for the host to choose, or names one by its C(id).
           - Two holds cannot share a device, and a whole GPU cannot be held together with one of its parts. A GPU in MIG
             mode has no slots.
           - Required with O(state=present).
@@ -53,13 +52,39 @@ options:
               - Outside a signed spec, UUIDs are case-insensitive, C(<gpu>) can be an index, a quoted PCI address or
                 V(all), and a MIG device can be given by its C(MIG-) UUID. The hold, its CDI names and its events always
                 use the canonical ID.
+              - M(bettercompute.bcd.host_info) lists the GPUs and MIG devices in
+                RV(ignore:ansible_facts.bcd.gpus[].atoms).
             type: str
-            required: true
+          count:
+            description:
+              - The number of devices that the host chooses, up to 4,096. They are whole GPUs, unless C(profile) or
+                C(device_class) says otherwise. Not for a NodeSpec.
+              - The host takes only healthy devices that nobody has or uses, on one NUMA node if it can. It spreads
+                slots over the GPUs, and there accepts the work of other slots.
+              - The hold keeps its devices. If one is gone, as after a new MIG layout, an idle hold chooses again.
+              - If too few are free, the task fails and names who has the others. Use C(until) to wait.
+            type: int
+            version_added: 3.0.0
+          profile:
+            description: The profile of the MIG devices to choose, such as V(2g.20gb). C(count) then defaults to 1.
+            type: str
+            version_added: 3.0.0
           device_class:
             description:
               - The kind of device, V(gpu), V(gpu.mig) or V(gpu.slot). Any other value fails the assignment.
               - Derived from the ID by default. In a signed spec the default is V(gpu).
             type: str
+      expires:
+        description:
+          - How long the hold waits for its workload, in seconds or as a duration such as V(10m). Only for a task's
+            plain hold. A task that lists the hold again starts the wait again.
+          - After that time, or a reboot, the hold gives way if it is idle. A run then releases it as soon as another
+            hold, a unit or Slurm needs its device. A hold is not idle while its workload runs or is paused, or while a
+            process computes on its device.
+          - Until it has expired, maintenance treats the hold as a job. Without this option, the hold stays until it is
+            released.
+        type: raw
+        version_added: 3.0.0
       limits:
         description:
           - Host resources to reserve with the devices. For V(BINDING_HOLD), the systemd slice
@@ -92,7 +117,7 @@ options:
       env:
         description:
           - Extra C(KEY=VALUE) lines for the env file C(/run/bcd/allocations/<allocation_id>.env). Keys that bcd sets
-            itself are refused.
+            itself are refused, and outside a NodeSpec those with a colon or a space.
           - Lines are written verbatim. If systemd or a shell reads the file, quote values that contain anything but
             letters, digits and C(_@%+=:,./-). Podman and Docker treat quotes as part of the value.
           - A new hold fails with V(unsupported-env) if a line has a command substitution outside single quotes, or

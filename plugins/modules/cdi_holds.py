@@ -11,8 +11,8 @@ version_added: 0.1.0
 description:
   - Creates a hold for each assignment. A hold consists of the CDI spec C(/etc/cdi/bcd-<allocation_id>.json), an env
     file for the workload manager, and a systemd slice if the assignment reserves CPUs or memory.
-  - A container requests a held device as C(bcd.dev/gpu=<name>), where the name is the device ID with C(/) replaced by
-    C(_).
+  - A container requests all devices of a plain hold as C(bcd.dev/gpu=<allocation_id>), unless the ID begins or ends
+    with C(_), or a NodeSpec has brought the hold. Each device also has a name, its ID with C(/) replaced by C(_).
   - A task adds its holds to those that the host has, and releases only those that it names with O(state=absent).
   - An edited assignment replaces its hold. A plain hold is neither released nor edited while its container runs. The
     task then fails, and the hold stays as it is.
@@ -20,8 +20,7 @@ description:
     start. The first hold installs that service, and the last release removes it.
   - A new hold waits while Docker runs without CDI and no other runtime could use it.
   - An assignment that cannot be fulfilled is listed in RV(failures) and fails the task. The others are still bound.
-  - Every bind, release and failure is journaled on the host, and returned in RV(events) until you pass its ID to
-    O(acknowledge).
+  - Every bind, release and failure is journaled on the host, until you pass its ID to O(acknowledge).
 options:
   state:
     description:
@@ -125,7 +124,9 @@ options:
     default: false
     version_added: 1.3.0
   acknowledge:
-    description: The IDs of RV(events) that you have processed. Acknowledged events are not returned again.
+    description:
+      - The IDs of RV(events) that you have processed. Acknowledged events are not returned again.
+      - With this option, even as V([]), the task returns all other events of the host.
     type: list
     elements: str
   signing_key:
@@ -183,8 +184,8 @@ notes:
   - A hold is not released while a malformed assignment names its device.
   - A Kubernetes hold is withdrawn at once, and released when no pod uses its devices. Pods
     that have succeeded or failed do not count. Their phase is read from the API server with the kubelet's credentials.
-  - The journal keeps 10,000 events. A run that adds more drops the oldest, and reports this in RV(notes) and
-    RV(journal). Changes of conditions have their own limit of 500, which spares the latest of each condition.
+  - The journal keeps the newest 10,000 events. A run that gets all events reports those that were dropped, in RV(notes)
+    and RV(journal). Changes of conditions have their own limit of 500, which spares the latest of each condition.
   - If the journal cannot be written, a release still removes the CDI spec and the env file. The devices stay reserved
     until a later run can journal it.
   - Keys can be in snake_case or camelCase, numbers and booleans can be strings, and a one-element list can be written
@@ -203,7 +204,6 @@ EXAMPLES = r"""
     assignments:
       - allocation_id: alloc_01jz8k2v
         reservation_id: rsv_01jz8k1q
-        binding: BINDING_HOLD
         devices:
           - id: "0"
         limits:
@@ -221,6 +221,18 @@ EXAMPLES = r"""
     assignments:
       - allocation_id: alloc_01jz8k2v
     state: absent
+
+- name: Hold any two GPUs for a job, and wait up to an hour for them
+  bettercompute.bcd.cdi_holds:
+    assignments:
+      - allocation_id: job_42
+        devices:
+          - count: 2
+        expires: 10m
+  register: held
+  until: held is succeeded
+  retries: 120
+  delay: 30
 
 - name: Release all holds
   bettercompute.bcd.cdi_holds:
@@ -267,6 +279,12 @@ holds:
   returned: when O(assignments) is given
   type: list
   elements: dict
+chosen:
+  description: The IDs of the devices of each of this task's holds with a C(count), also in check mode.
+  returned: when there are any
+  type: dict
+  sample: {job_42: [GPU-5f1c2a90-0000-4000-8000-000000000001]}
+  version_added: 3.0.0
 cdi_devices:
   description: The CDI names of the devices of this task's assignments, for C(podman run --device).
   returned: when O(assignments) is given
@@ -275,7 +293,7 @@ cdi_devices:
   sample: [bcd.dev/gpu=GPU-5f1c2a90-0000-4000-8000-000000000001_gi1_ci0]
 journal:
   description: The size of the event backlog.
-  returned: when RV(events) does not include all unacknowledged events, or the host has ever dropped one
+  returned: when RV(events) is cut to its limit, or the task gets all events and the host has ever dropped one
   type: dict
   contains:
     waiting:
@@ -301,6 +319,8 @@ events:
   description:
     - The unacknowledged events, oldest first. Each has an C(id), a C(type) (V(AllocationBound), V(AllocationReleased)
       or V(AllocationFailed)) and a C(body), which is a string of canonical JSON.
+    - A task gets only the events of the holds that it lists or releases. One without O(assignments), with
+      O(acknowledge) or O(exclusive), or with a NodeSpec gets all.
     - With O(bettercompute.bcd.host_config#module:condition_events), there are also events of the type
       V(node.condition.changed), when a condition appears, changes its reason or ends. They are unsigned. The body has
       C(boot_id), C(condition), C(hostname), C(node_id), C(time), C(type), and C(sequence), which counts the changes.

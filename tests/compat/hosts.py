@@ -77,3 +77,8 @@ def cluster_for(version, folder, tree):
             "kubernetesVersion": "1.32",
         }
         yield {"bcd_converge_units": {"k8s-join": join}, "bcd_converge_join_token": token}
+
+
+def cdi_names(*allocations):
+    """Return the files that the first pass of the working tree adds for a release's plain holds."""
+    return {f"/etc/cdi/bcd.name.{allocation}.json" for allocation in allocations}

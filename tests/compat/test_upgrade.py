@@ -19,6 +19,7 @@ from tests.compat.hosts import (
     GPU1,
     INSTALL_PROGRAM,
     NAMES_RELEASE,
+    cdi_names,
     cluster_for,
     copy_trees,
     read_files,
@@ -216,13 +217,15 @@ def test_status_reports_what_the_release_reported(fleet, status):
         assert summarize(status, host) == expected, host
 
 
-def test_converge_only_adds_the_boot_services_and_the_names_by_index(release, fleet, trees, converge):
+def test_converge_only_adds_the_boot_services_and_cdi_names(release, fleet, trees, converge):
     is_before_1_2 = release.commit in RELEASES[:3]
     may_be_rewritten = NAMES_RELEASE | (INDEX_NAMES | PRIVATE_ENV if release.commit in BEFORE_2 else set())
     for host in fleet.hosts:
         assert summarize(converge, host) == summarize(fleet.converge, host), host
         before, after = read_files(fleet.trees / host), read_files(trees / host)
         added = POWER_LIMITS if host in fleet.lacking_power_limits else set()
+        if host == "gpu-01":
+            added = added | cdi_names("whole", "part")
         if host == "gpu-01" and fleet.is_before_1_3:
             added = added | CDI_WATCH | (HOLDS_AT_BOOT if is_before_1_2 else set())
         if host == "signed-01" and fleet.is_before_1_3:

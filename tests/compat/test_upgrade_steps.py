@@ -17,7 +17,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.compat.hosts import GPU0, GPU1, NAMES_RELEASE, read_files
+from tests.compat.hosts import GPU0, GPU1, NAMES_RELEASE, cdi_names, read_files
 from tests.compat.marks import newest_in_ci
 from tests.compat.versions import BEFORE_2, SINCE_1_7, simulated
 from tests.sim import helper_socket
@@ -138,7 +138,9 @@ def test_the_doctor_names_the_program_of_another_major_release_until_enroll_has_
 
 def test_no_file_changes_except_that_an_env_file_with_a_secret_becomes_private(upgrade):
     assert "TOKEN=secret" in upgrade.host.read(SERVERS_ENV)
-    assert upgrade.after == {**upgrade.before, SERVERS_ENV: upgrade.before[SERVERS_ENV].replace("100644", "100640", 1)}
+    assert upgrade.after.keys() - upgrade.before.keys() == cdi_names("server", "job")
+    after = {path: file for path, file in upgrade.after.items() if path in upgrade.before}
+    assert after == {**upgrade.before, SERVERS_ENV: upgrade.before[SERVERS_ENV].replace("100644", "100640", 1)}
 
 
 def test_no_service_is_restarted_and_no_gpu_is_touched(upgrade):

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.compat.hosts import GPU0, GPU1, NAMES_RELEASE, copy_trees, read_files
+from tests.compat.hosts import GPU0, GPU1, NAMES_RELEASE, cdi_names, copy_trees, read_files
 from tests.compat.marks import newest_in_ci
 from tests.compat.versions import SINCE_2, simulated
 from tests.sim.host import SimulatedHost
@@ -163,12 +163,12 @@ def upgraded(current, released):
 
 
 @pytest.mark.parametrize("host", HOSTS)
-def test_the_same_runs_change_nothing_but_the_release_of_a_boot_service(released, upgraded, host):
+def test_the_same_runs_only_update_the_boot_service_and_add_cdi_names(released, upgraded, host):
     trees, changed_tasks = upgraded
     files = changed_files(released / host, trees / host)
 
-    assert files <= NAMES_RELEASE
-    assert changed_tasks[host] == len(files)
+    assert files - NAMES_RELEASE == (cdi_names("server", "job") if host == "inventory-01" else set())
+    assert changed_tasks[host] == bool(files)
 
 
 def test_the_writers_do_not_undo_each_other_in_the_next_runs(current, upgraded):

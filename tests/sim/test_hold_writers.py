@@ -102,3 +102,65 @@ def test_a_layout_fails_for_a_hold_that_stays(tmp_path):
     played = play(hosts, converge(), converge(bcd_converge_units={"mig-layout": {"layout": "all-3g.40gb"}}))
     assert played.rc == 2
     assert moves(played) == [{"bound": ["whole"]}, {}]
+
+
+HALVES = {**TOOLKIT, "mig-layout": {"layout": "all-3g.40gb"}}
+
+
+def test_one_converge_splits_a_gpu_and_moves_its_hold_to_a_slice(tmp_path):
+    hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
+    change = converge(bcd_devices_assignments=[hold("llm", {"profile": "3g.40gb"})], bcd_converge_units=HALVES)
+    assert play(hosts, converge(bcd_devices_assignments=[hold("llm", {"count": 1})])).rc == 0
+
+    planned = hosts.play("plan", "-e", json.dumps(change["vars"]), variables=TABLE)
+    text = " ".join(planned.out.split())
+    assert "Enable MIG mode on GPU 0" in text, planned.out[-3000:]
+    assert "would be released: llm" in text
+
+    played = play(hosts, change, change)
+    assert played.rc == 0, played.out[-3000:]
+    assert moves(played) == [{"bound": ["llm"]}, {}]
+    assert "/gi" in of_task(played, HOLDS, "gpu-01")[-1]["chosen"]["llm"][0]
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("before", "held", "after", "device"),
+    [
+        pytest.param(TOOLKIT, "0", HALVES, "0/gi1/ci0", id="by its id"),
+        pytest.param(HALVES, {"profile": "3g.40gb"}, {"mig-layout": {"layout": "off"}}, {"count": 1}, id="back"),
+        pytest.param(
+            HALVES, {"profile": "3g.40gb"}, {"mig-layout": {"layout": "3g.40gb,1g.10gb:3"}}, None, id="only the layout"
+        ),
+        pytest.param(
+            TOOLKIT, "0", {"gpu-sharing": {"mode": "mps"}}, {"count": 1, "device_class": "gpu.slot"}, id="MPS"
+        ),
+    ],
+)
+def test_a_hold_moves_with_its_unit(tmp_path, before, held, after, device):
+    hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
+    assert play(hosts, converge(bcd_devices_assignments=[hold("llm", held)], bcd_converge_units=before)).rc == 0
+    change = converge(bcd_devices_assignments=[hold("llm", device or held)], bcd_converge_units={**TOOLKIT, **after})
+    previewed = hosts.play("converge", "--check", "-e", json.dumps(change["vars"]), variables=TABLE)
+    assert "Blocked by" not in previewed.out
+    played = play(hosts, change)
+    assert played.rc == 0, played.out[-3000:]
+    assert moves(played) == [{"bound": ["llm"]}]
+
+
+@pytest.mark.matrix
+@pytest.mark.parametrize(
+    ("device", "limit"),
+    [
+        pytest.param({"count": 1}, "gpu", id="the layout leaves no whole GPU"),
+        pytest.param({"profile": "1g.10gb"}, "gpu", id="the layout lacks the profile"),
+        pytest.param({"profile": "3g.40gb"}, "service", id="held back"),
+    ],
+)
+def test_a_hold_stays_if_its_move_would_not_succeed(tmp_path, device, limit):
+    hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
+    assert play(hosts, converge(bcd_devices_assignments=[hold("llm", {"count": 1})])).rc == 0
+    change = {"bcd_devices_assignments": [hold("llm", device)], "bcd_converge_max_disruption": limit}
+    played = play(hosts, converge(bcd_converge_units=HALVES, **change))
+    assert played.rc == 2
+    assert moves(played) == [{}]

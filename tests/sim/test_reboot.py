@@ -36,7 +36,7 @@ TWO_REBOOTS = {**ISOLATED, "iommu": {}}
 POOL_A, POOL_B = {"bcd_pool": "a"}, {"bcd_pool": "b"}
 KEPT = (
     "Allocations hold the host's devices: alloc_1. "
-    "Add the extra variable bcd_reboot_keep_holds=true to keep them through the work. "
+    "Release them, or reboot anyway with the extra variable bcd_reboot_with_holds=true. "
     "To release a hold, stop its workload, and converge without it in bcd_devices_assignments. "
     "If a task has bound it, run cdi_holds with state: absent."
 )
@@ -100,7 +100,7 @@ class TestAHoldArrivesAfterPlanning:
     @classmethod
     def played(cls, hosts):
         with interrupt.before("Show the waves", lambda: hosts.host("held").write(HELD, SPEC)) as environment:
-            played = hosts.play("reboot", as_json=True, variables=environment)
+            played = hosts.play("reboot", "-e", "bcd_reboot_keep_holds=false", as_json=True, variables=environment)
         assert set(failed(played)) == {"held-01"}, played.out
         return played
 
@@ -126,10 +126,11 @@ class TestARunThatSkipsHosts:
     @classmethod
     def hosts(cls, tmp_path_factory, converged):
         own = {
+            "held": {"bcd_reboot_keep_holds": False},
             "runs": {"bcd_reboot_slurm_timeout": "0m"},
             "forced": {"bcd_reboot_with_holds": True, "bcd_reboot_again": True, "bcd_reboot_slurm": False},
         }
-        variables = {name: {"bcd_pool": name, **own.get(name, {})} for name in ("idle", "held", "ends", *own)}
+        variables = {name: {"bcd_pool": name, **own.get(name, {})} for name in ("idle", "ends", *own)}
         hosts = converged.build(tmp_path_factory.mktemp("skips"), dict.fromkeys(variables, ISOLATED), variables)
         Path(f"{hosts.host('idle').tree}{RECORDS}/reboot.json").unlink()
         hosts.host("held").write(HELD, SPEC)

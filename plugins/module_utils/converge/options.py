@@ -53,7 +53,21 @@ ASSIGNMENT: dict[str, dict[str, Any]] = {
     "instance_id": {"type": "str"},
 }
 # With state: absent, an allocation_id is enough. The pass demands the rest otherwise.
-HOLD = {**ASSIGNMENT, **{key: {**ASSIGNMENT[key], "required": False} for key in ("binding", "devices")}}
+HOLD = {
+    **ASSIGNMENT,
+    "binding": {"type": "str"},
+    "devices": {
+        "type": "list",
+        "elements": "dict",
+        "options": {
+            "id": {"type": "str"},
+            "count": {"type": "int"},
+            "profile": {"type": "str"},
+            "device_class": {"type": "str"},
+        },
+    },
+    "expires": {"type": "raw"},
+}
 REJECTED = {"allocation_id": {"type": "str", "required": True}, "problem": {"type": "str", "required": True}}
 PLANNED_CHANGE = {"unit": {"type": "str", "required": True}, "gpu": {"type": "str"}, "waits": {"type": "bool"}}
 PASSTHROUGH = {"gpu": {"type": "str", "required": True}, "instance": {"type": "str", "required": True}}

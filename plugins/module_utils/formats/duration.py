@@ -31,3 +31,9 @@ def parse_seconds(value: Any, name: str, lowest: int = 0) -> int:
             f"Invalid {name} {value!r}: use a number of seconds, {lowest} or more, or a duration such as 10m or 1h30m."
         )
     return int(seconds)
+
+
+def describe_seconds(seconds: int) -> str:
+    """Return a duration in its largest unit of which it has two, rounded up: "90s", "10m" or "3d"."""
+    unit = next((unit for unit in reversed(SECONDS) if seconds >= 2 * SECONDS[unit]), "s")
+    return f"{-(-seconds // SECONDS[unit])}{unit}"

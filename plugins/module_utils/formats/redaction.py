@@ -68,9 +68,14 @@ def strip_logins(text: str) -> str:
     return re.sub(r"//[^/\s]*@", "//", text)
 
 
+def is_assignment_line(line: str) -> bool:
+    """Return whether a name precedes the line's first "=". In "TOKEN: c2VjcmV0==", a secret does."""
+    return re.match(r"\s*(?:export\s+)?[^\s:=]+\s*=", line) is not None
+
+
 def hide_value(line: Any) -> str:
     """Hide the value of a NAME=value line. A malformed line is hidden entirely, because it may still be a secret."""
-    if isinstance(line, str) and "=" in line:
+    if isinstance(line, str) and is_assignment_line(line):
         return f"{line.partition('=')[0]}={NOT_SHOWN}"
     return NOT_SHOWN
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from ..engine.settings import Field, strict
 from ..errors import Refused
 from ..nvidia.cdi.versions import VERSIONS
-from ..nvidia.gpu import is_gpu
+from ..nvidia.gpu import GPU, MIG, is_gpu
 
 SLOT = "gpu.slot"  # a device class, like GPU and MIG
 NUMBER = r"(0|[1-9][0-9]{0,8})"  # no leading zeros, so that a device has only one id
@@ -24,6 +24,9 @@ HOLD = "BINDING_HOLD"
 KUBERNETES = "BINDING_KUBERNETES"
 BINDINGS = (HOLD, KUBERNETES)
 DEFAULT_SLOT_COUNT = 48  # per shared GPU, unless slot_count overrides it
+REQUEST_KEYS = frozenset(("count", "profile"))
+MAX_COUNT = 4096
+MAX_EXPIRES = 10**9  # seconds
 MAX_NUMBER = 2**63 - 1  # systemd, the kernel and bcd's file names accept no larger number
 
 
@@ -32,6 +35,14 @@ class Device(NamedTuple):
 
     id: str
     device_class: str = "gpu"
+
+
+class Request(NamedTuple):
+    """Devices that the host chooses. Without a profile, the class "gpu.mig" means any MIG device."""
+
+    number: int
+    device_class: str = "gpu"
+    profile: str = ""
 
 
 class Limits(NamedTuple):
@@ -54,6 +65,8 @@ class Assignment(NamedTuple):
     reservation: str = ""
     limits: Limits | None = None  # None: devices only
     env: tuple[str, ...] = ()  # "KEY=VALUE" lines for the env file
+    requests: tuple[Request, ...] = ()  # beside `devices`, until the host has chosen
+    expires: int = 0  # the seconds for which the hold waits for its workload; 0 for a reservation
 
 
 class Instance(NamedTuple):
@@ -90,6 +103,11 @@ class Section(NamedTuple):
     # The allocations that are assigned or leaving, by source. One that an earlier release bound may be in neither.
     from_spec: frozenset[str] = frozenset()  # a NodeSpec's, whose hold is never edited
     guarded: frozenset[str] = frozenset()  # the others: their running work is spared, and a container must get its GPU
+    of_tasks: frozenset[str] = frozenset()  # those of `guarded` that only a task releases
+    listed: frozenset[str] = frozenset()  # those that this run's own input has
+    only_releases: bool = False  # a unit is about to change the devices
+    reads_journal: bool = True  # otherwise a hook adds the events that the plan needs
+    time: int = 0  # at the start of the pass, from which `expires` counts
     replicas: int | None = None  # of gpu-sharing, unless slot_count is set
 
     def is_from_spec(self, allocation: str) -> bool:
@@ -105,14 +123,21 @@ LIMITS_FIELDS = (
     Field("hugepages_2mi", "hugepages_2mi", (int,)),
     Field("hugepages_1gi", "hugepages_1gi", (int,)),
 )
-ASSIGNMENT_FIELDS = (
+NAMED_DEVICE = (Field("id", "id", (str,)), Field("device_class", "device_class", (str,)))
+ANY_DEVICE = (*NAMED_DEVICE, Field("count", "count", (int,)), Field("profile", "profile", (str,)))
+SHARED_FIELDS = (
     Field("allocation_id", "allocation_id", (str,)),
     Field("reservation_id", "reservation_id", (str,)),
     Field("binding", "binding", (str,)),
-    Field("devices", "devices", (list,), (Field("id", "id", (str,)), Field("device_class", "device_class", (str,)))),
     Field("limits", "limits", (dict,), LIMITS_FIELDS),
     Field("env", "env", (list,)),
     Field("instance_id", "instance_id", (str,)),  # accepted for BINDING_INSTANCE, and ignored
+)
+SPEC_ASSIGNMENT = (*SHARED_FIELDS, Field("devices", "devices", (list,), NAMED_DEVICE))
+ASSIGNMENT_FIELDS = (
+    *SHARED_FIELDS,
+    Field("devices", "devices", (list,), ANY_DEVICE),
+    Field("expires", "expires", (int, str, float, bool)),  # any scalar, so that `check` can say what it takes
 )
 INSTANCE_FIELDS = (
     Field("id", "id", (str,)),
@@ -135,6 +160,8 @@ FIELDS = (
     Field("rejected", "rejected", (list,), REJECTED_FIELDS),
     Field("planned_changes", "planned_changes", (list,), PLANNED_FIELDS),
 )
+# A NodeSpec's control plane places and releases by itself.
+SPEC_FIELDS = (FIELDS[0]._replace(fields=SPEC_ASSIGNMENT), *FIELDS[1:])
 REQUIRED = {
     "assignments": ("allocation_id", "binding", "devices"),
     "passthrough": ("gpu", "instance"),
@@ -156,12 +183,16 @@ RESERVED_VARIABLES = frozenset(
 )
 
 
+class InvalidDevices(Refused):
+    """An entry of `devices` is malformed. Whoever knows the host's devices adds them to the message."""
+
+
 def passthrough_name(gpu: str) -> str:
     """Return the name of an entry of `passthrough`. The space keeps it distinct from allocation ids."""
     return f"passthrough {gpu}"
 
 
-def check(given: Mapping[str, Any]) -> Section:
+def check(given: Mapping[str, Any], fields: tuple[Field, ...] = FIELDS) -> Section:
     """Validate the settings in wire form and return the section. Raise Refused, listing the errors.
 
     An unsupported binding, class or device is not a settings error: it fails only its assignment. Errors never show
@@ -170,12 +201,18 @@ def check(given: Mapping[str, Any]) -> Section:
     env_errors = list(_env_errors(given))
     if env_errors:
         raise _refused(env_errors)
-    wire = strict(UNIT, FIELDS, given)
-    errors = [*_missing_key_errors(wire), *_number_errors(wire), *_text_errors(wire)]
+    wire = strict(UNIT, fields, given)
+    errors = [
+        *_missing_key_errors(wire, "id" if fields is SPEC_FIELDS else "id or count"),
+        *_number_errors(wire),
+        *_text_errors(wire),
+    ]
     if not errors:
         errors = [*_duplicate_errors(wire), *_passthrough_errors(wire), *_version_errors(wire)]
     if errors:
         raise _refused(errors)
+    if errors := list(_request_errors(wire)):
+        raise InvalidDevices(_refused(errors).message)
     return Section(
         tuple(map(_parse_assignment, wire["assignments"])),
         wire.get("generation", 0),
@@ -210,11 +247,40 @@ def _parse_assignment(given: Mapping[str, Any]) -> Assignment:
     return Assignment(
         given["allocation_id"],
         given["binding"],
-        tuple(Device(entry["id"], entry.get("device_class") or "gpu") for entry in given["devices"]),
+        tuple(Device(entry["id"], entry.get("device_class") or "gpu") for entry in given["devices"] if "id" in entry),
         given.get("reservation_id", ""),
         None if limits is None else Limits(**{key: value or None for key, value in limits.items()}),
         tuple(given.get("env", ())),
+        tuple(_parse_request(entry) for entry in given["devices"] if "id" not in entry),
+        given.get("expires", 0),
     )
+
+
+def _parse_request(entry: Mapping[str, Any]) -> Request:
+    profile = entry.get("profile", "").lower()
+    return Request(entry.get("count", 1), entry.get("device_class") or (MIG if profile else GPU), profile)
+
+
+def _request_errors(wire: Mapping[str, Any]) -> Iterator[str]:
+    for at, entry in enumerate(wire["assignments"]):
+        for number, device in enumerate(entry["devices"]):
+            if device.keys() & REQUEST_KEYS and (error := _request_error(device)):
+                yield f"assignments[{at}].devices[{number}] {error}."
+
+
+def _request_error(device: Mapping[str, Any]) -> str:
+    request = _parse_request(device)
+    if "id" in device:
+        return "has both an id and count or profile: either name the device, or let the host choose"
+    if not 1 <= request.number <= MAX_COUNT:
+        return f"has an invalid count: use 1 to {MAX_COUNT}"
+    if device.get("profile") == "":
+        return "has an empty profile: use one such as 2g.20gb"
+    if request.device_class not in (GPU, MIG, SLOT):
+        return f"has the invalid device_class {request.device_class!r}: use {GPU}, {MIG} or {SLOT}"
+    if request.profile and request.device_class != MIG:
+        return f"has a profile, which the class {request.device_class} lacks: omit one of them"
+    return ""
 
 
 def _env_errors(given: Mapping[str, Any]) -> Iterator[str]:
@@ -245,7 +311,7 @@ def _env_line_error(line: Any) -> str:
     return f"sets {reserved[0]}, which is reserved for bcd" if reserved else ""
 
 
-def _missing_key_errors(wire: Mapping[str, Any]) -> Iterator[str]:
+def _missing_key_errors(wire: Mapping[str, Any], device_keys: str) -> Iterator[str]:
     if "assignments" not in wire:
         yield "assignments is required."
     for field, keys in REQUIRED.items():
@@ -255,9 +321,9 @@ def _missing_key_errors(wire: Mapping[str, Any]) -> Iterator[str]:
         if entry.get("devices") == []:
             yield f"assignments[{at}] has no devices: list at least one."
         yield from (
-            f"assignments[{at}].devices[{n}] has no id."
+            f"assignments[{at}].devices[{n}] has no {device_keys}."
             for n, d in enumerate(entry.get("devices", ()))
-            if "id" not in d
+            if d.keys().isdisjoint(("id", *REQUEST_KEYS))
         )
 
 
@@ -273,6 +339,10 @@ def _number_errors(wire: Mapping[str, Any]) -> Iterator[str]:
     yield from (
         f"Invalid {name} {value}: it cannot be negative." for name, value in numbers if -MAX_NUMBER <= value < 0
     )
+    for at, entry in enumerate(wire.get("assignments", ())):
+        expires = entry.get("expires", 1)
+        if isinstance(expires, bool) or not isinstance(expires, int) or not 1 <= expires <= MAX_EXPIRES:
+            yield f"Invalid assignments[{at}].expires {expires!r}: use seconds, or a duration such as 10m, 1h30m or 2d."
     slots = wire.get("slot_count", DEFAULT_SLOT_COUNT)
     numbers.append(("slot_count", slots))
     yield from (f"{name} does not fit in 63 bits." for name, value in numbers if abs(value) > MAX_NUMBER)

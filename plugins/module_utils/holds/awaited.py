@@ -27,16 +27,17 @@ from ..system.kernel.page_pools import SIZE_1G, SIZE_2M, count_file
 from ..system.maintenance.rollout_plan import read_mark
 from .assignment import Assignment, Limits, Section
 from .conflicts import by_uuid
+from .offers import changing_gpus, serves
 from .planned import is_missing_instance
 from .state import Awaited, State
 
 
 def read_awaited(host: Host, records: StateFiles, section: Section, observed: State) -> Awaited:
     """Return what the section's new holds may wait for. Nothing is awaited on a host that cannot be read."""
-    new = [entry for entry in section.assignments if entry.allocation not in observed.held]
+    new = [entry for entry in section.assignments if entry.allocation not in observed.held or entry.requests]
     with suppress(BcdError, NotKnownYet):
         if host.predicted and section.planned:
-            return _from_plan(section, observed, new)
+            return _from_plan(section, observed, new)._replace(layouts=_accepted_layouts(host, records, observed))
         return _from_settings(host, _wanted_units(host, records), section, observed, new)
     return Awaited()
 
@@ -51,6 +52,14 @@ def _from_plan(section: Section, observed: State, new: Sequence[Assignment]) -> 
         returning=observed.taken if (VFIO, "") in waiting else (),
         short_of_pages=with_pages if (HUGEPAGES, "") in waiting else frozenset(),
     )
+
+
+def _accepted_layouts(host: Host, records: StateFiles, observed: State) -> dict[str, Layout]:
+    """Return the planned layouts that the host knows, as it does once the unit has run and found its GPUs held."""
+    changing = changing_gpus(observed)
+    settings = _wanted_units(host, records).get(MIG_LAYOUT) if changing else None
+    layouts = {} if settings is None else _pending_layouts(host, settings)
+    return {gpu: layout for gpu, layout in layouts.items() if gpu in changing}
 
 
 def _wanted_units(host: Host, records: StateFiles) -> dict[str, Any]:
@@ -68,6 +77,10 @@ def _from_settings(
     vacated = _vacated_gpus(section, observed)
     devices = [device for entry in new for device in entry.devices]
     may_need_layout = any(parent_gpu(device.id) in vacated or is_missing_instance(device, cards) for device in devices)
+    requests = [request for entry in new for request in entry.requests]
+    may_need_layout |= any(
+        vacated or sum(serves(offer, request) for offer in observed.offers) < request.number for request in requests
+    )
     layouts = {}
     if may_need_layout and MIG_LAYOUT in units:
         layouts = _pending_layouts(host, units[MIG_LAYOUT])
@@ -76,6 +89,7 @@ def _from_settings(
         vacated=frozenset(layouts) & vacated,
         returning=tuple(gpu for gpu in observed.taken if not wants_vfio(units, gpu)),
         short_of_pages=frozenset(entry.allocation for entry in new if _awaits_pages(host, units, entry.limits)),
+        layouts=layouts,
     )
 
 

@@ -13,13 +13,14 @@ from ..engine.predicted_host import is_known
 from ..engine.step import fail, write
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, NVIDIA_DRIVER, VFIO
 from ..errors import NotKnownYet, NotReady, StepFailed
+from ..formats.text import join_first
 from ..health.assessment import affects
 from ..health.description import describe
 from ..nvidia.claims import UNREADABLE_RELEASES
-from ..nvidia.gpu import GPU, is_slot, parent_gpu
+from ..nvidia.gpu import GPU, Card, is_slot, parent_gpu
 from ..tenants import model as tenancy
 from ..tenants.table import Action, Verdict, with_verdict
-from . import cdi_spec, slices
+from . import cdi_spec, names, slices
 from .admission import Ledger
 from .assignment import BINDINGS, KUBERNETES, SLOT_ID, Assignment, Device, Limits
 from .cdi_edits import require_readable, require_usable
@@ -28,10 +29,12 @@ from .edits import fill_from_assignment
 from .env_access import group_steps
 from .env_file import env_error, env_notes
 from .env_privacy import env_mode, env_path
-from .keep import PlanContext, finish_bind, plan_slice, render_spec
+from .idle import advise_on_idle
+from .keep import PlanContext, expiry_of, finish_bind, plan_name, plan_slice, render_spec
 from .kubernetes_releases import awaiting_bind
+from .offers import HOW_TO_NAME, describe_offers, has_unknown_form
 from .passthrough import passthrough_owners
-from .planned import first_planned, split_awaited, split_devices
+from .planned import first_planned, is_missing_instance, split_awaited, split_devices
 from .record import HOLD_FILES, record_path
 from .state import BINDING, RELEASES, Awaited, Held, Outage, State
 
@@ -116,13 +119,20 @@ class Binder:
             return failure
         with self._unknown_until(NVIDIA_DRIVER, VFIO):
             cards = self._context.cards()
+        chosen = self._choose(wanted) if wanted.requests else ()
+        if isinstance(chosen, Failure):
+            return chosen
+        return self._bind_devices(wanted._replace(devices=(*wanted.devices, *chosen), requests=()), cards)
+
+    def _bind_devices(self, wanted: Assignment, cards: Mapping[str, Card]) -> Failure | None:
+        """Continue `_bind` for an assignment that names all its devices."""
         devices, planned_unit = split_devices(wanted.devices, cards, self._context.observed)
         is_new = wanted.allocation not in self._context.observed.held and wanted.allocation not in self._cancelled
         awaited = self._context.observed.awaited if is_new else Awaited()
         devices, waiting_unit = split_awaited(devices, cards, awaited)
         resolved = resolve_devices(devices, cards, self._context.section.slots)
         if isinstance(resolved, Failure):
-            return resolved
+            return self._with_right_form(wanted, resolved)
         if failure := self._beyond_replicas(wanted):
             return failure
         if waiting_unit == VFIO:  # until then, the GPU counts as passed through
@@ -133,7 +143,7 @@ class Binder:
             self._context.wait_for_pods(wanted.allocation, f"{conflict}, and pods still use it")
             return None
         if conflict:
-            return Failure("overlap", conflict)
+            return Failure("overlap", conflict + self._idle_advice(wanted))
         if is_new and (sickness := self._sickness(resolved) or self._outage(wanted).failure):
             return Failure("device-unhealthy", sickness)
         if waiting_unit:
@@ -141,6 +151,40 @@ class Binder:
         if is_new and self._wait_for_users(wanted, resolved):
             return None
         return self._book_and_bind(wanted, resolved, planned_unit, is_new=is_new)
+
+    def _choose(self, wanted: Assignment) -> tuple[Device, ...] | Failure:
+        from .choice import choose_devices  # most sites name their devices
+
+        context = self._context
+        named = Claims()
+        for other in context.section.assignments:
+            if other.allocation not in context.observed.held and other is not wanted:
+                named.add(other.allocation, [device for device in other.devices if parent_gpu(device.id)])
+
+        def is_wanted(device: Device) -> bool:
+            return bool(named.conflict([device]) or self._leaving.conflict([device]))
+
+        return choose_devices(wanted, context.section, context.observed, self._firm_claims(), is_wanted)
+
+    def _with_right_form(self, wanted: Assignment, failure: Failure) -> Failure:
+        """Add the host's devices and how to name them, if the assignment has an id that names none."""
+        cards = self._context.cards()
+        missing = [it for it in wanted.devices if is_missing_instance(it, cards)]
+        if missing and wanted.allocation in self._context.section.guarded:
+            parts = [f"gi{gi}/ci{ci}" for gi, ci in cards[parent_gpu(missing[0].id) or ""].mig]
+            hint = f"It has {', '.join(parts) or 'none'}. With profile in place of id, the host finds the device."
+            return failure._replace(message=f"{failure.message}. {hint}")
+        offers = self._context.observed.offers
+        if not has_unknown_form(wanted, self._context.section) or not is_known(offers):
+            return failure
+        return failure._replace(message=f"{failure.message}. {describe_offers(offers)} {HOW_TO_NAME}")
+
+    def _idle_advice(self, wanted: Assignment) -> str:
+        context = self._context
+        if wanted.allocation not in context.section.guarded:
+            return ""
+        advice = advise_on_idle([device.id for device in wanted.devices], context.section, context.observed)
+        return advice and f".{advice}"
 
     def _beyond_replicas(self, wanted: Assignment) -> Failure | None:
         """Return the failure of a new hold with a slot that gpu-sharing does not provide."""
@@ -255,7 +299,7 @@ class Binder:
         outage = self._context.observed.outage
         if wanted.binding == KUBERNETES:
             return Outage(failure=outage.failure)
-        if any(device.id in outage.awaited for device in wanted.devices):
+        if not outage.awaited.isdisjoint((wanted.allocation, *(device.id for device in wanted.devices))):
             return Outage()
         if self._context.section.ignore_rollout:
             return Outage(failure=outage.failure)
@@ -313,7 +357,7 @@ class Binder:
         return unsupported_device(wanted.devices)
 
     def _plan_steps(self, wanted: Assignment, resolved: tuple[ResolvedDevice, ...]) -> None:
-        """Plan the slice, state file, CDI spec, env file, event and final state file, in that order.
+        """Plan the slice, state file, CDI spec, env file, CDI name, event and final state file, in that order.
 
         Raise StepFailed before adding a step if the hold would be unusable.
         """
@@ -329,6 +373,7 @@ class Binder:
             wanted.env,
             context.journal.free_time(wanted.allocation, context.section.generation, observed.time),
             BINDING,
+            expiry=expiry_of(context, wanted),
         )
         for_slots = [GPU_SHARING] if any(is_slot(device.id) for device in held.devices) else []
         with self._unknown_until(*for_slots, CONTAINER_TOOLKIT, NVIDIA_DRIVER):
@@ -342,8 +387,10 @@ class Binder:
         plan_slice(context, held)
         context.save_damaged(name)
         unchecked = f" ({UNREADABLE_MEMORY})" if observed.memory is None and books_memory(held.limits) else ""
+        has_chosen = context.wanted[name].requests
+        chosen = f" to {join_first((device.id for device in held.devices), 8)}" if has_chosen else ""
         files = (
-            (record_path(name), HOLD_FILES.render(held), HOLD_FILES.mode, f"binding {name}{unchecked}"),
+            (record_path(name), HOLD_FILES.render(held), HOLD_FILES.mode, f"binding {name}{chosen}{unchecked}"),
             (cdi_spec.spec_path(name), spec, 0o644, f"CDI spec of {name}"),
             (env_path(name), env, env_mode(env), f"env file of {name}"),
         )
@@ -354,8 +401,11 @@ class Binder:
         context.builder.add(
             steps[0]._replace(note=others and Advice(f"{name} is bound although {others}.")), *steps[1:], *sharing
         )
+        plan_name(context, held, spec, ceiling)
         finish_bind(context, held)
         context.note(*env_notes(wanted))
+        if names.wants_name(held, context.section) and (error := names.name_error(name, ceiling)):
+            context.note(f"{name} has no CDI name of its own: {error}. Use the names in cdi_devices.")
         if lost := _lost_to_pods(wanted):
             context.note(f"{name}: {lost}")
 

@@ -55,6 +55,11 @@ class Claims:
         """Claim every GPU for an allocation whose devices are unknown."""
         self._claims_all = self._claims_all or allocation
 
+    def has_slots(self, gpu: str) -> bool:
+        """Return whether a slot of the GPU is claimed."""
+        parts = self._gpus.get(gpu.lower())
+        return parts is not None and True in parts.first
+
     def conflict(self, devices: Iterable[Device]) -> str:
         """Return the failure message for the first conflict with these devices, or ""."""
         ids = [device.id for device in devices]

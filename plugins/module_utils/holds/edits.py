@@ -27,7 +27,7 @@ def fill_from_assignment(section: Section, held: Held, assignment: Assignment) -
 
 def changed_keys(held: Held | Assignment, wanted: Assignment) -> list[str]:
     """Return the keys in which the assignment differs from the hold."""
-    pairs = {
+    pairs: dict[str, tuple[object, object]] = {
         "binding": (held.binding, wanted.binding),
         "devices": ({one.id for one in held.devices}, {one.id for one in wanted.devices}),
         "limits": (held.limits, wanted.limits),
@@ -36,6 +36,8 @@ def changed_keys(held: Held | Assignment, wanted: Assignment) -> list[str]:
     }
     if any(is_alias(device.id) for device in wanted.devices):  # not resolved now, so it may name the same device
         del pairs["devices"]
+    if wanted.requests:  # see `offers.settled`
+        pairs["devices"] = ((), wanted.requests)
     return [name for name, (bound, requested) in pairs.items() if bound != requested]
 
 

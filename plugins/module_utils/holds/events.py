@@ -41,6 +41,10 @@ TEXT_KEYS = ("id", "type", "allocation_id", "body")
 MAX_DAMAGED_REPORTED = 10  # the most damaged files that one result names
 LOSS_CONSEQUENCE = "the event is then lost; `holds` in host_info shows the current state"
 
+# A pass that reads only some events cannot know the last sequence number. Such passes count their events, and number
+# the nth with n * STRIDE. Every other writer adds 1 to the last number, and so stays below their next one.
+STRIDE = 1 << 32
+
 SUFFIX = ".json"
 # The helper and the agent of a release read only names with SUFFIX, and would take this type for a damaged event.
 CONDITION_PREFIX = "condition-"
@@ -51,9 +55,14 @@ NAMES = re.compile(rf"(?s)[^.].*({re.escape(SUFFIX)}|{re.escape(CONDITION_SUFFIX
 class Journal:
     """The journal as it was probed, and the events that the current plan adds or still needs."""
 
-    def __init__(self, events: Iterable[Event]) -> None:
+    def __init__(self, events: Iterable[Event], counted: int | None = None) -> None:
+        """`counted` is given if these are only some of the events. See `STRIDE`."""
         self._events = {event.id: event for event in events}
         self._last_sequence = max((event.sequence for event in self._events.values()), default=0)
+        self._stride = 1
+        if counted is not None:
+            self._stride = STRIDE
+            self._last_sequence = counted * STRIDE
         self._retained: set[str] = set()
 
     def add(self, builder: PlanBuilder, event: Event) -> None:
@@ -65,7 +74,7 @@ class Journal:
         self._retained.add(event.id)
         journaled = self._events.get(event.id)
         if journaled is None or journaled.error:
-            self._last_sequence += 1
+            self._last_sequence += self._stride
             numbered = event._replace(sequence=self._last_sequence)
             action = f"Journal {event.type} of {event.allocation}"
             builder.add(event_file(event.id).write_step(numbered, action))
@@ -75,7 +84,7 @@ class Journal:
 
         The creation time distinguishes holds of the same name, and the clock may have been set back.
         """
-        while any(f"{kind}-{allocation}-{generation}-{time}" in self._events for kind in ("bound", "released")):
+        while any(name in self._events for name in hold_event_ids(allocation, generation, time)):
             time += 1
         return time
 
@@ -140,10 +149,19 @@ def failed_event(allocation: str, generation: int, reason: str, message: str) ->
         "reason": reason,
         "message": message,
     }
+    return _new_event(failed_event_id(allocation, generation), body)
+
+
+def failed_event_id(allocation: str, generation: int) -> str:
     name = allocation
     if not ALLOCATION.fullmatch(name):  # the id names a file
         name = f"invalid-{sha256(_valid_utf8(name).encode()).hexdigest()[:32]}"
-    return _new_event(f"failed-{name}-{generation}", body)
+    return f"failed-{name}-{generation}"
+
+
+def hold_event_ids(allocation: str, generation: int, since: int) -> list[str]:
+    """Return the ids of a hold's bind and release."""
+    return [f"{kind}-{allocation}-{generation}-{since}" for kind in ("bound", "released")]
 
 
 def _hold_identity(held: Held | Release) -> str:
@@ -251,10 +269,11 @@ EVENT_FILES = StateFile(
 )
 
 
-def read_events(host: Host) -> tuple[Event, ...]:
-    """Return the events in journal order. An unreadable one has `error` set."""
-    names = filter(NAMES.fullmatch, host.names(EVENTS))
-    parsed = (_read_event(host, name) for name in {name.rpartition(".")[0] for name in names})
+def read_events(host: Host, ids: Iterable[str] | None = None) -> tuple[Event, ...]:
+    """Return all events, or those with these ids, in journal order. An unreadable one has `error` set."""
+    if ids is None:
+        ids = {name.rpartition(".")[0] for name in host.names(EVENTS) if NAMES.fullmatch(name)}
+    parsed = (_read_event(host, name) for name in ids)
     return tuple(sorted((event for event in parsed if event is not None), key=lambda event: (event.sequence, event.id)))
 
 

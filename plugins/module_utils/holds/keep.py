@@ -9,14 +9,14 @@ however, and a new driver changes the edits that its CDI spec needs.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from ..engine.plan import PlanBuilder
-from ..engine.step import write
+from ..engine.step import record, write
 from ..errors import NotKnownYet, NotReady, StepFailed
 from ..formats.text import join_first
 from ..nvidia.gpu import Card, parent_gpu
-from . import cdi_spec, slices
+from . import cdi_spec, names, slices
 from .assignment import HOLD, Assignment, Section, passthrough_name
 from .cdi_edits import default_ceiling, require_usable, runtime_notes
 from .conflicts import Failure, ResolvedDevice, by_uuid, resolve_devices
@@ -26,8 +26,9 @@ from .env_file import env_error
 from .env_privacy import PRIVATE_MODE, env_mode, env_path
 from .events import Journal, bound_event, failed_event
 from .kubernetes_releases import ReleaseOutcomes
+from .offers import settled
 from .record import DAMAGED_SUFFIX, HOLD_FILES, record_path
-from .state import BINDING, BOUND, Held, State
+from .state import BINDING, BOUND, Expiry, Held, State
 
 HOW_TO_CHANGE = (
     "To change the hold, stop its workload. Then give it a new allocation_id, or remove it from the list for one run."
@@ -61,6 +62,13 @@ class PlanContext:
         self.failures: list[dict[str, str]] = []
         self.awaiting_pods: set[str] = set()  # the allocations that only a Kubernetes release holds up
         self._cards: Mapping[str, Card] | None = None
+
+    def without(self, allocations: Collection[str]) -> PlanContext:
+        """Return the context for a trial of the binds that would follow the release of these holds."""
+        staying = {name: held for name, held in self.observed.held.items() if name not in allocations}
+        observed = self.observed._replace(held=staying)
+        section = settled(self.section, observed)
+        return PlanContext(PlanBuilder(), section, observed, Journal(observed.events), dict(self.wanted), self.releases)
 
     def cards(self) -> Mapping[str, Card]:
         """Return the GPUs by UUID. Raise NotReady if the driver is missing or nvidia-smi fails."""
@@ -110,9 +118,7 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
     if unsafe := env_error(held):  # bound by an earlier release
         context.note(f"{held.allocation}: {unsafe} The hold keeps its env file until it is released.")
     plan_slice(context, held)
-    _ensure_file(
-        context, record_path(held.allocation), HOLD_FILES.render(held), held.record_text, held, mode=HOLD_FILES.mode
-    )
+    held = _plan_record(context, held, assignment)
     try:
         resolved = resolve_devices(held.devices, context.cards())
     except (NotKnownYet, NotReady):
@@ -136,10 +142,43 @@ def _plan_kept_hold(context: PlanContext, held: Held, assignment: Assignment) ->
         context.builder.wait("NotReady", error.message)
         if held.spec_text is None or path in held.damaged_files:  # otherwise keep the old spec, which may still work
             _ensure_file(context, path, text, held.spec_text, held)
+        if not observed.names.get(held.allocation):
+            plan_name(context, held, text, ceiling)
         return
     _ensure_file(context, path, text, held.spec_text, held)
+    plan_name(context, held, text, ceiling)
     if held.state == BINDING:
         finish_bind(context, held)
+
+
+def expiry_of(context: PlanContext, assignment: Assignment) -> Expiry | None:
+    """Return the wait for its workload that this pass starts for the assignment's hold."""
+    return Expiry(assignment.expires, context.section.time, context.observed.boot_id) if assignment.expires else None
+
+
+def _plan_record(context: PlanContext, held: Held, assignment: Assignment) -> Held:
+    """Plan the state file, and return the hold as that has it. It is no change to extend a wait that still runs."""
+    observed = context.observed
+    path = record_path(held.allocation)
+    is_renewed = held.allocation in context.section.listed and not changed_keys(held, assignment)
+    kept = held._replace(expiry=expiry_of(context, assignment)) if is_renewed else held
+    text = HOLD_FILES.render(kept)
+    is_intact = HOLD_FILES.render(held) == held.record_text and path not in held.damaged_files
+    is_running = held.expiry and not held.has_expired(observed.time, observed.boot_id)
+    if kept == held or not is_intact:
+        _ensure_file(context, path, text, held.record_text, held, mode=HOLD_FILES.mode)
+    elif is_running and kept.expiry:
+        context.builder.add(record(path, text)._replace(mode=HOLD_FILES.mode))
+    else:
+        effect = "waits for its workload anew" if kept.expiry else "no longer expires"
+        context.builder.add(write(path, text, f"Update {path}: {held.allocation} {effect}", mode=HOLD_FILES.mode))
+    return kept
+
+
+def plan_name(context: PlanContext, held: Held, spec_text: str, ceiling: str | None) -> None:
+    """Plan the hold's CDI name, if it has one."""
+    if names.wants_name(held, context.section):
+        names.plan_name(context.builder, context.observed, held.allocation, spec_text, ceiling)
 
 
 def render_spec(context: PlanContext, held: Held, resolved: tuple[ResolvedDevice, ...]) -> tuple[str, str | None]:

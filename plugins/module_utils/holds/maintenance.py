@@ -13,6 +13,7 @@ from ..engine.host import Host
 from ..engine.lease import read_lease
 from ..errors import BcdError
 from ..nvidia.claims import KIND, read_holds
+from ..nvidia.gpu import is_atom
 from ..system.docker import read_containers
 from ..system.kubernetes import cordon
 from ..system.maintenance import kept_drain
@@ -68,15 +69,16 @@ def _awaited_devices(host: Host) -> frozenset[str]:
 
 
 def unheld_devices(host: Host, texts: Iterable[str]) -> list[str]:
-    """Return the atoms that the texts request by a hold's CDI name, and that no hold has."""
-    named = {name.replace("_", "/") for text in texts for name in CDI_NAME.findall(text)}
+    """Return the atoms and the holds that the texts request by a CDI name, and that are not held."""
+    named = {name for text in texts for name in CDI_NAME.findall(text)}
     if not named:
         return []
-    return sorted(named.difference(*(hold.devices for hold in read_holds(host))))
+    requested = {name.replace("_", "/") if is_atom(name) else name for name in named}
+    return sorted(requested.difference(*((hold.allocation, *hold.devices) for hold in read_holds(host))))
 
 
 def missing_devices(host: Host, entry: Entry) -> list[str]:
-    """Return the unheld atoms that a paused client requests. A service names them in its command or in its error."""
+    """Return what a paused client requests, and no hold has. A service names it in its command or in its error."""
     texts: list[str] = []
     with suppress(BcdError):
         if entry.kind == CONTAINER:

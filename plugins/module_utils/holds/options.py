@@ -16,6 +16,7 @@ from typing import Any
 from ..engine.settings import Field
 from ..errors import Refused
 from ..formats.coercion import normalize_keys, to_bool, to_cpu_list, to_int, to_list, to_text
+from ..formats.duration import to_seconds
 from ..formats.gpu_selector import selector_advice
 from ..nvidia.gpu import MIG
 from .assignment import FIELDS, MIG_ID, SLOT, SLOT_ID, UNIT
@@ -143,6 +144,7 @@ BY_OPTION: dict[str, Callable[[Any], Any]] = {
     "mems": _to_cpus,
     "memory_bytes": _to_bytes,
     "env": _to_env,
+    "expires": to_seconds,
     "reservation_id": _number_to_text,
     "node_id": _number_to_text,
 }

@@ -17,24 +17,24 @@ and begins only if the bind would succeed.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import cast
 
-from ..engine.codes import AssignmentReason
 from ..engine.plan import History, Plan, PlanBuilder
 from ..engine.predicted_host import is_known, require_known
 from ..engine.step import fail, remove, write
-from . import kubernetes_releases, passthrough, slices
-from .assignment import BINDINGS, HOLD, KUBERNETES, Assignment, Device, Section
+from . import kubernetes_releases, names, passthrough, slices
+from .assignment import BINDINGS, KUBERNETES, Assignment, Device, Section
 from .bind import Binder
 from .cdi_spec import hold_from_spec, releasing_spec_path, spec_path
 from .conflicts import Failure, unsupported_device
-from .edits import edited_holds
 from .env_privacy import env_path
 from .events import Journal, released_event
+from .idle import GIVES_WAY
 from .keep import PlanContext, plan_kept_holds
+from .offers import settled
 from .record import HOLD_FILES, record_path
 from .rejected import as_assignment, with_rejected_holds
-from .state import EDIT, RELEASES, SLICES, Held, State
+from .replacements import plan_replacements, waits_for_users
+from .state import RELEASES, SLICES, Held, State
 
 WELL_FORMED = (*BINDINGS, "BINDING_INSTANCE", "BINDING_NODE")  # the last two are unsupported, but not typos
 NOT_COMPARED = "Without root, the host's holds are neither compared with the list nor released. Set become: true."
@@ -46,11 +46,11 @@ def plan(section: Section, observed: State, history: History) -> Plan:
     `extra_results` has `held` (the allocations), `releasing` and `failures`. For an account other than root it
     has no steps, and only reports why the new holds fail.
     """
-    section = with_rejected_holds(section, observed.held)
+    section = settled(with_rejected_holds(section, observed.held), observed)
     context = _new_context(section, observed)
     builder = context.builder
     journal = context.journal
-    replaced = _plan_edits(context, history) if observed.root else []
+    replaced = _plan_replacements(context, history) if observed.root and not section.only_releases else []
     for allocation in replaced:
         del context.wanted[allocation]
     leaving = _plan_existing_holds(context) if observed.root else {}
@@ -59,7 +59,7 @@ def plan(section: Section, observed: State, history: History) -> Plan:
             context.fail(allocation, Failure("invalid-assignment", error))
     has_new = any(assignment.allocation not in observed.held for assignment in section.assignments)
     # An edit was checked in the section's order, so no later hold may be bound before it.
-    if not replaced and (has_new or any(held.error for held in observed.held.values())):
+    if not (replaced or section.only_releases) and (has_new or any(held.error for held in observed.held.values())):
         binder = Binder(context, leaving, history.failed)
         binder.rebind_unreadable()
         binder.bind_new()
@@ -86,66 +86,14 @@ def _new_context(section: Section, observed: State) -> PlanContext:
     for pending in (*releases.free, *releases.waiting):
         wanted.pop(pending.allocation, None)
     wanted.update(_protected_holds(section, observed, builder))
-    return PlanContext(builder, section, observed, Journal(observed.events), wanted, releases)
+    return PlanContext(builder, section, observed, Journal(observed.events, observed.counted), wanted, releases)
 
 
-def _plan_edits(context: PlanContext, history: History) -> list[str]:
-    """Return the edited holds that this plan releases, and the next one binds again. Report why the others stay."""
-    idle = []
-    for allocation in edited_holds(context.section, context.observed.held):
-        if allocation in history.failed or allocation not in context.wanted:
-            continue
-        with context.builder.group(_edit_group(allocation)):
-            if not _waits_for_users(context, allocation, "edited"):
-                idle.append(allocation)
-    while idle:  # one that stays keeps its devices, which another edit may have wanted
-        trial = _bind_without(context, idle, history)
-        stuck = [allocation for allocation in idle if _report_obstacle(context, trial, allocation)]
-        if not stuck:
-            break
-        idle = [allocation for allocation in idle if allocation not in stuck]
-    return idle
-
-
-def _edit_group(allocation: str) -> str:
-    """Return a step group whose failure does not keep the hold that stays from being repaired."""
-    return f"{EDIT} {allocation}"
-
-
-def _waits_for_users(context: PlanContext, allocation: str, change: str) -> bool:
-    """Return whether the hold's workload is running, and if so wait for it."""
-    users = context.observed.users.get(allocation)
-    if users:
-        message = f"{allocation}: It cannot be {change} while {users}.\nStop that workload, and run again."
-        context.builder.wait("Busy", message)
-    return bool(users)
-
-
-def _bind_without(context: PlanContext, edited: Collection[str], history: History) -> PlanContext:
-    """Plan, for a trial, the binds that would follow the release of these holds and of the idle unassigned ones."""
-    observed = context.observed
-    users = {name: observed.users.get(name) for name in observed.held if name not in context.wanted}
-    free = [name for name, work in users.items() if is_known(work) and not work and observed.held[name].binding == HOLD]
-    staying = {name: held for name, held in observed.held.items() if name not in (*edited, *free)}
-    trial = _new_context(context.section, observed._replace(held=staying))
-    Binder(trial, {}, history.failed).bind_new()
-    return trial
-
-
-def _report_obstacle(context: PlanContext, trial: PlanContext, allocation: str) -> bool:
-    """Return whether the trial could not bind the allocation, and if so report why."""
-    tried = trial.builder.plan()
-    failures = [failure for failure in trial.failures if failure["allocation_id"] == allocation]
-    waits = [wait for wait in tried.pending if wait.group == allocation]
-    steps = [step for step in tried.steps if step.group == allocation and step.kind in ("fail", "later")]
-    group = _edit_group(allocation)
-    with context.builder.group(group):
-        for failure in failures:
-            context.fail(allocation, Failure(cast(AssignmentReason, failure["reason"]), failure["message"]))
-        for wait in waits:
-            context.builder.wait(wait.reason, wait.message)
-        context.builder.add(*(step._replace(group=group) for step in steps))
-    return bool(failures or waits or steps)
+def _plan_replacements(context: PlanContext, history: History) -> list[str]:
+    """Return the holds that this plan releases although they are assigned."""
+    edited, expired = plan_replacements(context, history)
+    context.builder.note(*map(GIVES_WAY.format, expired))
+    return [*edited, *expired]
 
 
 def _without_unreadable_users(observed: State) -> State:
@@ -188,6 +136,7 @@ def _plan_existing_holds(context: PlanContext) -> Mapping[str, tuple[Device, ...
         if held.damaged_text is not None and not held.error:  # its CDI spec stands in for the record
             with context.builder.group(held.allocation):
                 context.save_damaged(held.allocation)
+    names.remove_leftover_names(context.builder, context.observed, context.section)
     leaving = _plan_releases(context)
     _stop_leftover_slices(context)
     if context.section.passthrough or not is_known(context.observed.passed) or context.observed.passed:
@@ -212,7 +161,7 @@ def _plan_releases(context: PlanContext) -> Mapping[str, tuple[Device, ...]]:
                 leaving[allocation] = held.devices
                 if allocation in pending:
                     _withdraw(context, held)
-            elif _waits_for_users(context, allocation, "released"):
+            elif waits_for_users(context, allocation, "released"):
                 context.wanted[allocation] = as_assignment(held)  # so that it is still repaired
             else:
                 leaving[allocation] = held.devices
@@ -252,6 +201,8 @@ def _withdraw(context: PlanContext, held: Held) -> None:
 def _remove_files(context: PlanContext, held: Held) -> None:
     env = env_path(held.allocation)
     spec = spec_path(held.allocation)
+    if names.wants_name(held, context.section):
+        names.remove_name(context.builder, context.observed, held.allocation)
     if held.env_text is not None or env in held.damaged_files:
         context.builder.add(remove(env, f"Remove {env}: {held.allocation} is no longer assigned"))
     if held.spec_text is not None or spec in held.damaged_files:

@@ -18,10 +18,11 @@ from ..engine.unit_names import CONTAINER_TOOLKIT
 from ..errors import NewerState, StepFailed, Unreadable
 from ..formats.version import Release, release_in
 from ..health.assessment import findings_against_holds
+from ..nvidia import pci
 from ..nvidia.cdi.probe import device_numbers, missing_paths, vendor_specs
 from ..nvidia.cdi.spec import highest_cdi_version, host_path
 from ..nvidia.claims import CDI, EVERY_GPU_HELD, RECORD, RECORDS, SPEC
-from ..nvidia.gpu import Card, Gpu, MigDevice
+from ..nvidia.gpu import GPU, MIG, Card, Gpu, MigDevice, mig_atom
 from ..nvidia.mig.probe import Tables, device_uuids
 from ..nvidia.mps import PIPE, SERVICE, is_managed_unit
 from ..nvidia.smi.client import listed_gpus
@@ -39,6 +40,7 @@ from ..tenants.model import HOLDS, Kind
 from ..tenants.qemu import running_domains
 from ..tenants.table import Action
 from ..units.container_toolkit.config import ACCEPT_VARIABLE, CDI_ONLY, CONFIG, parse_toolkit_config
+from . import names
 from .assignment import ALLOCATION, HOLD, KUBERNETES, Assignment, Section
 from .cdi_edits import drop_devices_without_edits
 from .cdi_spec import RELEASING_SPEC, hold_from_spec, spec_path
@@ -46,12 +48,14 @@ from .edits import edited_holds, leaving_holds
 from .env_access import read_env_access
 from .env_privacy import env_mode, env_path, parse_assigned_env
 from .events import read_events
+from .idle import expired_holds, holds_on
 from .kubernetes_releases import pod_users, read_releases, unknown_users
+from .offers import has_unknown_form, settled
 from .passthrough import gpus_on_vfio
 from .record import DAMAGED_SUFFIX, parse, record_path
 from .rejected import with_rejected_holds
 from .slices import read_controllers, read_slices
-from .state import Held, Memory, Pool, State, Vendor
+from .state import Held, Memory, Offer, Pool, State, Vendor
 
 WSL = "/dev/dxg"  # replaces NVIDIA's device nodes on WSL
 
@@ -80,14 +84,19 @@ def probe(host: Host, section: Section, history: History) -> State:
     if host.predicted:
         observed = observed._replace(planned=tuple(change for change in section.planned if not change.waits))
     if root:
-        observed = _with_root_state(host, observed)
+        observed = _with_root_state(host, observed)._replace(events=read_events(host) if section.reads_journal else ())
+    if any(entry.requests or has_unknown_form(entry, section) for entry in section.assignments):
+        observed = observed._replace(offers=deferred(read_offers, host))
+    if root:
+        observed = _with_users(host, observed, _listed_again(section, observed), ())
+    section = settled(section, observed)
     wanted = with_rejected_holds(section, observed.held).assignments
     edited = edited_holds(section, observed.held)
     new = _to_bind(wanted, {name: held for name, held in observed.held.items() if name not in edited})
     leaving = leaving_holds(section, observed.held)
     if root:
         observed = with_env_access(host, observed, wanted)
-        observed = _with_users(host, observed, [*edited, *leaving])
+        observed = _with_users(host, observed, [*edited, *leaving], _in_the_way(section, observed, new))
     has_passthrough = _has_passthrough(section, observed)
     if wanted or leaving:  # a hold that its container keeps is repaired too
         observed = with_devices(host, observed, history, wanted)
@@ -120,12 +129,31 @@ def with_env_access(host: Host, observed: State, wanted: Sequence[Assignment] = 
     return observed._replace(env_access=deferred(read_env_access, host, private))
 
 
-def _with_users(host: Host, observed: State, allocations: Sequence[str]) -> State:
-    if not allocations:
-        return observed
-    from .users import read_users  # not for a converged pass
+def _listed_again(section: Section, observed: State) -> list[str]:
+    """Return the expired holds with `count` that this run lists. They choose again, unless their workload runs."""
+    expired = {name for name, held in observed.held.items() if held.has_expired(observed.time, observed.boot_id)}
+    return [it.allocation for it in section.assignments if it.requests and it.allocation in expired & section.listed]
 
-    return observed._replace(users=read_users(host, (observed.held[name] for name in allocations), observed.slices))
+
+def _in_the_way(section: Section, observed: State, new: Sequence[Assignment]) -> list[Held]:
+    """Return the holds of which a pass must know whether they are idle."""
+    guarded = [entry for entry in new if entry.allocation in section.guarded]
+    if any(entry.requests for entry in guarded):
+        return [held for held in observed.held.values() if held.binding == HOLD and not held.error]
+    named = [device.id for entry in guarded for device in entry.devices]
+    return [*expired_holds(section, observed), *holds_on(named, observed.held.values())]
+
+
+def _with_users(host: Host, observed: State, leaving: Sequence[str], in_the_way: Sequence[Held]) -> State:
+    if not (leaving or in_the_way):
+        return observed
+    from .users import Users  # not for a converged pass
+
+    users = Users(host, observed.slices)
+    return observed._replace(
+        users={**observed.users, **{name: deferred(users.describe_workload, observed.held[name]) for name in leaving}},
+        uses={held.allocation: deferred(users.describe_use, held) for held in in_the_way},
+    )
 
 
 def _has_passthrough(section: Section, observed: State) -> bool:
@@ -143,11 +171,18 @@ def _with_bind_obstacles(host: Host, observed: State, history: History, new: Seq
             docker_obstacle=deferred(_docker_obstacle, host, history),
             has_other_runtime=deferred(_has_other_runtime, host, history),
         )
+    if any(entry.requests for entry in new):
+        action = Action.BIND  # even for pods, the host chooses no device on which a pod works
+        observed = observed._replace(nodes=deferred(_numa_nodes, host, observed.offers))
     return observed._replace(
         findings=deferred(findings_against_holds, host),
         outage=deferred(read_outage, host),
         tenants=deferred(read_tenants, host, action, set(Kind) - set(HOLDS)),
     )
+
+
+def _numa_nodes(host: Host, offers: Sequence[Offer]) -> dict[str, int | None]:
+    return {offer.gpu: pci.numa_node(host, offer.pci) for offer in offers}
 
 
 def _with_capacity(host: Host, observed: State, wanted: Sequence[Assignment], new: Sequence[Assignment]) -> State:
@@ -199,7 +234,7 @@ def _with_root_state(host: Host, observed: State) -> State:
     releases = read_releases(host)
     return observed._replace(
         slices=deferred(read_slices, host),
-        events=read_events(host),
+        names=read_names(host),
         passed=deferred(read_record, host),
         releases=releases.releases,
         releasing_specs=tuple(match[1] for match in map(RELEASING_SPEC.fullmatch, host.names(CDI)) if match),
@@ -238,6 +273,13 @@ def read_held(host: Host, root: bool = True) -> Mapping[str, Held]:
         allocation: _read_hold(host, allocation, root)
         for allocation in sorted({match.group(1) for match in matches if match})
     }
+
+
+def read_names(host: Host) -> dict[str, str]:
+    """Return the text of each file with a hold's CDI name, or "" for a damaged one, by allocation."""
+    allocations = [match[1] for match in map(names.NAME_FILE.fullmatch, host.names(CDI)) if match]
+    files = {allocation: _read_hold_file(host, names.name_path(allocation), names.MODE) for allocation in allocations}
+    return {allocation: "" if file.is_damaged else file.text or "" for allocation, file in files.items()}
 
 
 def _read_hold(host: Host, allocation: str, root: bool) -> Held:
@@ -331,6 +373,24 @@ def read_cards(host: Host) -> tuple[Card, ...]:
             continue
         gpus.append(Card(gpu.uuid, gpu.pci, deferred(devices, gpu) if enabled else {}))
     return tuple(gpus)
+
+
+def read_offers(host: Host) -> tuple[Offer, ...]:
+    """Return the whole GPUs and the MIG devices. Raise as `read_cards` does."""
+    tables = Tables(host)
+    offers: list[Offer] = []
+    for gpu, row in query_gpu_rows(host):
+        whole = Offer(gpu.uuid, GPU, gpu.uuid, gpu.pci)
+        try:
+            if _mig_mode(gpu, row) != ENABLED:
+                offers.append(whole)
+                continue
+            instances = sorted(tables.compute_instances(gpu.index), key=lambda ci: (ci.gi, ci.id))
+        except StepFailed as error:
+            offers.append(whole._replace(error=error.message))
+            continue
+        offers += [Offer(mig_atom(gpu.uuid, ci.gi, ci.id), MIG, gpu.uuid, gpu.pci, ci.profile_name) for ci in instances]
+    return tuple(offers)
 
 
 def _mig_mode(gpu: Gpu, row: Row) -> str:

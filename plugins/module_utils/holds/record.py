@@ -15,7 +15,7 @@ from ..engine.state_format import Fields, StateFile, has_shape
 from ..nvidia.claims import RECORD, RECORDS
 from ..nvidia.gpu import is_atom
 from .assignment import BINDINGS, Device, Limits
-from .state import BINDING, BOUND, Held
+from .state import BINDING, BOUND, Expiry, Held
 
 DAMAGED_SUFFIX = ".unreadable"  # the suffix of the copy of a damaged record
 SHAPE = {
@@ -27,6 +27,7 @@ SHAPE = {
     "env": [str],
     "since": int,
     "state": str,
+    "expiry": ({"seconds": int, "start": int, "boot_id": str}, None),
 }
 
 
@@ -45,11 +46,14 @@ def _encode(held: Held) -> Fields:
     if held.limits is not None:
         given = held.limits._asdict()
         record["limits"] = {key: given[key] for key in given if given[key] is not None}
+    if held.expiry is not None:
+        record["expiry"] = held.expiry._asdict()
     return {**record, "env": list(held.env), "since": held.since, "state": held.state}
 
 
 def _decode(record: Fields) -> Held:
     limits = record.get("limits")
+    expiry = record.get("expiry")
     return Held(
         record["allocation_id"],
         tuple(Device(device["id"], device["device_class"]) for device in record["devices"]),
@@ -60,6 +64,7 @@ def _decode(record: Fields) -> Held:
         tuple(record["env"]),
         record["since"],
         record["state"],
+        expiry=None if expiry is None else Expiry(*(expiry[key] for key in Expiry._fields)),
     )
 
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ..engine.settings import wire_settings
 from ..errors import Refused
 from ..formats.coercion import normalize_keys, to_text
-from .assignment import FIELDS, UNIT, Assignment, Section, check
+from .assignment import FIELDS, SPEC_FIELDS, UNIT, Assignment, Section, check
 from .options import normalize_options
 
 if TYPE_CHECKING:  # the controller imports this file, and needs none of the probes
@@ -50,7 +50,7 @@ def _allocation_id(entry: Entry, at: int) -> str:
 
 def _error(entry: Entry) -> str:
     try:
-        check(wire_settings(FIELDS, normalize_options({"assignments": [entry]})))
+        check(wire_settings(FIELDS, normalize_options({"assignments": [entry]})), SPEC_FIELDS)
     except Refused as error:
         message = error.message.removeprefix(f"{UNIT}: ").replace("assignments[0].", "")
         return message.replace("assignments[0]", "The assignment")[:MAX_MESSAGE]

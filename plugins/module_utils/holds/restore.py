@@ -25,7 +25,7 @@ from .assignment import KUBERNETES, UNIT, Assignment, Section
 from .events import Journal
 from .keep import PlanContext, plan_kept_holds
 from .kubernetes_releases import classify_releases
-from .probe import has_mps, inspect_vendor, read_held, with_devices, with_env_access
+from .probe import has_mps, inspect_vendor, read_held, read_names, with_devices, with_env_access
 from .record import record_path
 from .slices import read_controllers, read_slices
 from .state import BOUND, State, Vendor
@@ -71,6 +71,7 @@ def _restore(
     def probe(_host: Host, _section: Section, history: History) -> State:
         observed = State(
             held=read_held(host),
+            names=read_names(host),
             slices=deferred(read_slices, host),
             controllers=deferred(read_controllers, host),
             mps=has_mps(host),
@@ -84,6 +85,7 @@ def _restore(
 def _plan(section: Section, observed: State, _history: History) -> Plan:
     """Plan the repairs. An interrupted bind, or a release that has removed the spec, is left to the next pass."""
     builder = PlanBuilder()
+    section = section._replace(from_spec=frozenset(observed.held.keys() - observed.names.keys()))  # so no name is added
     wanted = {}
     for name, held in observed.held.items():
         if held.record_text is None:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..engine.outcome import Condition
 from ..health.record import Finding
@@ -17,6 +17,9 @@ from ..tenants.model import Tenant
 from ..tenants.qemu import Domain
 from .assignment import HOLD, Device, Limits, PlannedChange
 
+if TYPE_CHECKING:
+    from ..nvidia.mig.layout_syntax import Layout
+
 BINDING = "binding"
 BOUND = "bound"  # a hold becomes bound after its AllocationBound event is journaled
 
@@ -24,6 +27,29 @@ BOUND = "bound"  # a hold becomes bound after its AllocationBound event is journ
 RELEASES = "Kubernetes releases"
 SLICES = "leftover slices"
 EDIT = "edit of"  # and the allocation
+
+
+class Expiry(NamedTuple):
+    """How long a task's hold waits for its workload: for `seconds` from `start`, and only in that boot."""
+
+    seconds: int
+    start: int
+    boot_id: str
+
+    def seconds_left(self, time: int, boot_id: str) -> int:
+        """Return 0 once the wait has ended."""
+        return max(0, self.start + self.seconds - time) if boot_id == self.boot_id else 0
+
+
+class Offer(NamedTuple):
+    """A whole GPU, MIG device or slot that the host has. One with `error` stands for a GPU that does not respond."""
+
+    id: str
+    device_class: str
+    gpu: str
+    pci: str = ""
+    profile: str = ""
+    error: str = ""
 
 
 class Held(NamedTuple):
@@ -49,6 +75,11 @@ class Held(NamedTuple):
     error: str = ""
     damaged_files: tuple[str, ...] = ()
     damaged_text: str | None = None  # the text of a damaged state file, until a copy of it exists
+    expiry: Expiry | None = None
+
+    def has_expired(self, time: int, boot_id: str) -> bool:
+        """Return whether the hold gives way if it is idle."""
+        return self.expiry is not None and not self.expiry.seconds_left(time, boot_id)
 
 
 class Vendor(NamedTuple):
@@ -123,7 +154,7 @@ class Outage(NamedTuple):
 
     failure: str = ""  # of a rollout
     work: str = ""  # what is unfinished, such as "reboot"
-    awaited: frozenset[str] = frozenset()  # the atoms that may be bound regardless, because a retry needs them
+    awaited: frozenset[str] = frozenset()  # the atoms and holds that may be bound regardless: a retry needs them
 
 
 class Awaited(NamedTuple):
@@ -133,6 +164,7 @@ class Awaited(NamedTuple):
     vacated: frozenset[str] = frozenset()  # the GPUs that get another layout, and whose last holds are leaving
     returning: tuple[Gpu, ...] = ()  # from vfio-pci
     short_of_pages: frozenset[str] = frozenset()  # the allocations that fit into a huge page pool that is to grow
+    layouts: Mapping[str, Layout] = {}  # by GPU: those that are still to be applied, as far as they are known
 
 
 class EnvAccess(NamedTuple):
@@ -149,6 +181,9 @@ class State(NamedTuple):
     time: int = 0  # Unix, seconds
     boot_id: str = ""
     cards: tuple[Card, ...] = ()
+    offers: tuple[Offer, ...] = ()  # read only for an assignment with `count`, or with an id that the host lacks
+    nodes: Mapping[str, int | None] = {}  # each GPU's NUMA node; read only for a choice
+    earlier: Mapping[str, tuple[Device, ...]] = {}  # by allocation: its devices at the start of the pass
     wsl: bool = False
     vendors: tuple[Vendor, ...] = ()
     numbers: DeviceNumbers = DeviceNumbers()
@@ -159,8 +194,10 @@ class State(NamedTuple):
     mps: bool = False  # the managed bcd-mps.service is installed
     mps_pipe: bool = False  # its daemon has created the control pipe
     held: Mapping[str, Held] = {}  # by allocation
+    names: Mapping[str, str] = {}  # by allocation: the file of its CDI name, or "" if that is damaged
     env_access: EnvAccess = EnvAccess()  # read only if a hold has an `env`
     users: Mapping[str, str] = {}  # by allocation: the running work of a hold that is to be released or edited, or ""
+    uses: Mapping[str, str] = {}  # by allocation: why a plain hold that is in the way is not idle, or ""
     slices: Mapping[str, Slice] = {}  # every hold slice, by allocation
     # By path: cgroup.controllers of the root, and cgroup.subtree_control of it, bcd.slice and bcd-alloc.slice.
     controllers: Mapping[str, str] = {}
@@ -179,6 +216,7 @@ class State(NamedTuple):
     pods: Mapping[str, str] = {}  # the users of each device of a pending release; "" if it is free
     unknown_users: str = ""  # while the marker exists: a pod's GPU use outside the known allocations
     events: tuple[Event, ...] = ()  # the journal
+    counted: int | None = None  # set if `events` has only those of the current holds; see `events.STRIDE`
     findings: tuple[Finding, ...] = ()  # those that keep new holds off a GPU
     outage: Outage = Outage()
     plugin_conditions: tuple[Condition, ...] = ()  # those of the running device plugin

@@ -9,7 +9,7 @@ import re
 
 from ..engine.host import Host
 from ..errors import StepFailed
-from ..formats.pci_address import kernel_address
+from ..formats.pci_address import kernel_address, normalize_pci_address
 from .chips import PciGpu
 from .driver import driver_gpus, loaded_driver
 from .gpu import Gpu
@@ -52,6 +52,13 @@ def has_taken_all(host: Host) -> bool:
 def is_virtual_function(host: Host, gpu: PciGpu) -> bool:
     """Return whether the device is an SR-IOV function of another GPU."""
     return host.link(f"{BUS}/{gpu.address}/physfn") is not None
+
+
+def numa_node(host: Host, address: str) -> int | None:
+    """Return a PCI device's NUMA node. The kernel reports -1 if it has none."""
+    domain, _colon, rest = (normalize_pci_address(address) or "0:").lower().partition(":")
+    text = (host.read(f"{BUS}/{int(domain, 16):04x}:{rest}/numa_node") or "").strip()
+    return int(text) if text.isdecimal() else None
 
 
 def subsystem_id(host: Host, gpu: PciGpu) -> int:

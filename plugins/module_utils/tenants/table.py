@@ -280,10 +280,15 @@ def blockers(
 
 
 def is_drainable(users: Iterable[Tenant], tenants: Iterable[Tenant], *, keeps_holds: bool = False) -> bool:
-    """Return whether a rollout would admit a host with these `tenants`, and would drain or pause the `users`."""
-    if any(user.unreadable or user.kind in OUTLAST_ROLLOUT or is_desktop(user.program) for user in users):
+    """Return whether a rollout would admit a host with these `tenants`, and would drain or pause the `users`.
+
+    A rollout keeps a plain hold. With `keeps_holds`, the change takes no hold's devices.
+    """
+    lasting = OUTLAST_ROLLOUT if keeps_holds else OUTLAST_ROLLOUT | ALL_HOLDS
+    if any(user.unreadable or user.kind in lasting or is_desktop(user.program) for user in users):
         return False
-    return all(keeps_holds and owner.kind in HOLDS for owner in blockers(tenants, Action.ROLLOUT))
+    kept = HOLDS if keeps_holds else (Kind.HOLD,)
+    return all(owner.kind in kept for owner in blockers(tenants, Action.ROLLOUT))
 
 
 def awaits_release(users: Collection[Tenant], tenants: Iterable[Tenant]) -> bool:

@@ -123,6 +123,11 @@ def read_events_url(host: Variables) -> Any:
     return url
 
 
+def with_all_events(options: dict[str, Any], url: Any) -> dict[str, Any]:
+    """Return the options of a pass that returns every event if there is a URL to post them to."""
+    return options if url is UNSET else {"acknowledge": [], **options}
+
+
 def delivers_conditions(host: Variables) -> bool:
     """Return whether a host without holds has events to deliver. Raises InvalidVariable."""
     value = host.get(CONDITION_EVENTS)

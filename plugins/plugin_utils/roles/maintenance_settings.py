@@ -141,7 +141,7 @@ class WorkloadOptions(Group):
     jobs: Setting[Names] = Setting("patterns", default=())
     pause_services: Setting[Names] = Setting("names", default=())
     pause_containers: Setting[Names] = Setting("names", default=())
-    keep_holds = Setting("flag", default=False)
+    keep_holds = Setting("flag", default=True)
     with_holds = Setting("flag", "patch", "reboot", default=False)
     ignore_processes = Setting("flag", "rollout", "patch", "reboot", default=False)
     ignore_containers = Setting("flag", "reset", default=False)

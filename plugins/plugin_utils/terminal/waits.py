@@ -167,8 +167,6 @@ def _is_held(unit: UnitResult) -> bool:
 def _rollout_remedy(unit: UnitResult) -> Remedy:
     """Return a rollout with the settings without which it would skip the host."""
     arguments: tuple[str, ...] = ()
-    if _is_held(unit):
-        arguments += ("-e", "bcd_rollout_keep_holds=true")
     if unit.get("removal"):
         only = f"bcd_converge_only={unit['unit']}"  # or it would remove every unit that the section lacks
         arguments += ("-e", "bcd_rollout_remove_units=true", "-e", only)

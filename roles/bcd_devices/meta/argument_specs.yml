@@ -44,12 +44,12 @@ argument_specs:
           binding:
             description:
               - V(BINDING_HOLD) for a workload manager on the host, or V(BINDING_KUBERNETES) for the kubelet's device
-                plugins. Any other value fails the assignment. Required with O(bcd_devices_state=present).
+                plugins. Any other value fails the assignment. Defaults to V(BINDING_HOLD).
             type: str
           devices:
             description:
-              - The devices to hold. M(bettercompute.bcd.host_info) lists the IDs of GPUs and MIG devices. Two holds
-                cannot share a device. Required with O(bcd_devices_state=present).
+              - The devices to hold. An entry has a C(count) of devices for the host to choose, or names one by its
+                C(id). Two holds cannot share a device. Required with O(bcd_devices_state=present).
             type: list
             elements: dict
             options:
@@ -60,10 +60,26 @@ argument_specs:
                   - C(<gpu>) can also be an index, a quoted PCI address or V(all), and a MIG device can be given by its
                     C(MIG-) UUID.
                 type: str
-                required: true
+              count:
+                description:
+                  - The number of free, healthy devices that the host chooses. They are whole GPUs, unless C(profile) or
+                    C(device_class) says otherwise.
+                type: int
+                version_added: 3.0.0
+              profile:
+                description: The profile of the MIG devices to choose, such as V(2g.20gb).
+                type: str
+                version_added: 3.0.0
               device_class:
                 description: The kind of device, V(gpu), V(gpu.mig) or V(gpu.slot). Derived from the ID by default.
                 type: str
+          expires:
+            description:
+              - How long the hold waits for its workload, such as V(10m). See
+                O(bettercompute.bcd.cdi_holds#module:assignments[].expires). Not from the inventory, or with
+                C(bcd_writer).
+            type: raw
+            version_added: 3.0.0
           limits:
             description: Host resources to reserve with the devices. For V(BINDING_HOLD), a systemd slice enforces them.
             type: dict
@@ -213,7 +229,7 @@ argument_specs:
           - The request uses the task's C(environment) and the C(module_defaults) of M(ansible.builtin.uri).
           - See RV(bettercompute.bcd.cdi_holds#module:events) for the fields and signatures.
           - With C(bcd_config_condition_events), they include the changes of conditions, also on a host without holds.
-          - If omitted, the host keeps the newest 10,000 events, and each run returns the oldest 1,000 of them.
+          - If omitted, the host keeps the newest 10,000 events, and a run returns only those of its own holds.
         type: str
       bcd_devices_events_headers:
         description: HTTP headers for O(bcd_devices_events_url), such as C(Authorization). They are not logged.

@@ -61,10 +61,8 @@ def host():
         yield running
 
 
-def test_the_next_command_gives_a_held_container_the_new_driver(host):
-    skipped = roll_out(host, NEW)
-    assert_has_gpu(host, "held", OLD)
-    run = roll_out(host, NEW, **next_settings(skipped))
+def test_a_rollout_gives_a_held_container_the_new_driver(host):
+    run = roll_out(host, NEW)
     assert "nothing is left to do" in run.messages, run.messages
     assert_has_gpu(host, "held", NEW)
 
@@ -74,7 +72,6 @@ def test_a_rollback_gives_it_the_earlier_driver(host, tmp_path):
     library = f"{LIBRARIES}/libnvidia-ml.so.{NEW}"  # an earlier mount leaves an empty file
     tasks.write_text(f"- ansible.builtin.command: docker exec held /bin/sh -c '[ -s {library} ]'\n")
     given = {
-        "keep_holds": True,
         "pause_containers": "held",
         "rollback": True,
         "stable_time": 5,

@@ -1,15 +1,20 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Two copies of the README's job.yml at once, beside a server whose hold is in the inventory.
+"""Copies of the README's job.yml at once, beside a server whose hold is in the inventory.
 
 The job's program runs until the test ends it. A file stands in for the kernel parameter. The tests run in their order.
 """
 
 from __future__ import annotations
 
-from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+import json
+import os
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
+from itertools import pairwise
 
 import pytest
 import yaml
@@ -17,7 +22,7 @@ import yaml
 from tests.gpu.model import Machine
 from tests.manual import FILES
 from tests.real.busybox import archive
-from tests.real.container import base_root, wait_until
+from tests.real.container import ansible_environment, base_root, wait_until
 from tests.real.docker.host import DockerHost
 from tests.real.nvidia import container_gpus
 from tests.real.systemd.playbooks import Login
@@ -26,7 +31,8 @@ MACHINE = Machine.from_products(["H100-80GB"] * 3, uvm=True)
 FIRST, SECOND, SERVED = MACHINE.cards
 SERVER = {"allocation_id": "server", "binding": "BINDING_HOLD", "devices": [{"id": "2"}], "env": ["TOKEN=dummy"]}
 ENV_FILE = "/run/bcd/allocations/server.env"
-PROGRAM = b"#!/bin/sh\nuntil [ -e /done ]; do sleep 0.1; done\nls /dev/nvidia[0-9]\n"
+# Over ssh, Ctrl-C does not reach the container. Here it does.
+PROGRAM = b"#!/bin/sh\ntrap '' INT\nuntil [ -e /done ]; do sleep 0.1; done\nls /dev/nvidia[0-9]\n"
 
 
 def converge(host, *holds):
@@ -53,21 +59,47 @@ def running_jobs(host):
     return host.run("docker ps --quiet --filter=ancestor=ubuntu").stdout.split()
 
 
+def readme_job(*before_container):
+    """Return the README's play with the manual's `until`, and with these tasks between the bind and the container."""
+    [play] = yaml.safe_load(FILES["job.yml"])
+    block = play["tasks"][-1]["block"]
+    block[0].update({"register": "held", "until": "held is succeeded", "retries": 200, "delay": 2})
+    block[1:1] = before_container
+    return [play]
+
+
+def end_containers(host):
+    for container in running_jobs(host):
+        host.run("docker", "exec", container, "/bin/sh", "-c", ": >/done", check=False)
+
+
 @contextmanager
-def jobs_on(host, *gpus):
-    """Yield the future of a run of job.yml for each GPU. Afterwards, let their containers end."""
-    with ThreadPoolExecutor() as pool:
-        runs = [pool.submit(Login(host).play, yaml.safe_load(FILES["job.yml"]), gpu=gpu) for gpu in gpus]
+def jobs(host, count):
+    """Yield the futures of that many runs of the job. Afterwards, let their containers end."""
+    with ThreadPoolExecutor(count) as pool:
+        runs = [pool.submit(Login(host).play, readme_job()) for _run in range(count)]
         try:
             yield runs
         finally:
             while wait(runs, timeout=0.5).not_done:
-                for container in running_jobs(host):
-                    host.run("docker", "exec", container, "/bin/sh", "-c", ": >/done", check=False)
+                end_containers(host)
 
 
-def printed(run):
-    return [task["result"]["stdout"] for task in run.tasks if "cmd" in task["result"]]
+def interrupt(host, play, is_due, folder):
+    """Run the play, and press Ctrl-C once `is_due` returns true."""
+    (folder / "play.json").write_text(json.dumps(play))
+    (folder / "hosts.json").write_text(json.dumps({"all": {"hosts": {host.name: host.variables()}}}))
+    command = ["ansible-playbook", "--inventory", folder / "hosts.json", folder / "play.json"]
+    with subprocess.Popen(command, env=ansible_environment(), stdin=subprocess.DEVNULL, start_new_session=True) as run:
+        try:
+            wait_until(is_due, "the moment to interrupt the job", timeout=300)
+        finally:
+            os.killpg(run.pid, signal.SIGINT)
+    assert run.returncode != 0
+
+
+def containers_of(run):
+    return [task["result"] for task in run.tasks if "cmd" in task["result"]]
 
 
 def assert_server_has_its_gpu(host):
@@ -80,26 +112,40 @@ def assert_env_is_private(host):
     assert "Permission denied" in host.run("cat", ENV_FILE, user="guest", check=False).stderr
 
 
-def test_for_one_gpu_one_job_fails_before_its_container_starts(host):
-    with jobs_on(host, 0, 0) as runs:
-        [refused], [accepted] = wait(runs, timeout=300, return_when=FIRST_COMPLETED)
-        wait_until(lambda: running_jobs(host), "the other job's container")
-    assert refused.result().rc == 2
-    assert f"{FIRST.uuid} is assigned to job_" in refused.result().messages
-    assert printed(refused.result()) == []
-    assert accepted.result().rc == 0, accepted.result().messages
-    assert printed(accepted.result()) == [f"/dev/nvidia{FIRST.minor}"]
-
-
-def test_for_two_gpus_both_jobs_finish_although_the_inventory_is_converged_meanwhile(host):
-    with jobs_on(host, 0, 1) as runs:
-        wait_until(lambda: len(running_jobs(host)) == 2, "both containers", timeout=300)
+def test_five_jobs_share_two_gpus_although_the_inventory_is_converged_meanwhile(host):
+    with jobs(host, 5) as runs:
+        wait_until(lambda: len(running_jobs(host)) == 2, "two containers", timeout=300)
         meanwhile = converge(host, SERVER)
+        assert len(running_jobs(host)) == 2
     assert meanwhile.rc == 0, meanwhile.messages
     assert meanwhile.changed == 0
-    for run, card in zip(runs, (FIRST, SECOND)):
+    turns = {f"/dev/nvidia{card.minor}": [] for card in (FIRST, SECOND)}
+    for run in runs:
         assert run.result().rc == 0, run.result().messages
-        assert printed(run.result()) == [f"/dev/nvidia{card.minor}"]
+        [container] = containers_of(run.result())
+        turns[container["stdout"]].append((container["start"], container["end"]))
+    for times in turns.values():
+        assert all(end < start for (_start, end), (start, _end) in pairwise(sorted(times)))
+
+
+@pytest.mark.matrix
+def test_later_jobs_get_the_gpus_of_interrupted_ones(host, tmp_path):
+    def briefly(play):
+        return json.loads(json.dumps(play).replace('"10m"', '"20s"'))
+
+    def holds():
+        return host.run("ls /run/bcd/allocations").stdout.split()
+
+    interrupt(host, briefly(readme_job()), lambda: running_jobs(host), tmp_path)
+    [survivor] = running_jobs(host)
+    interrupt(host, briefly(readme_job({"ansible.builtin.wait_for": {}})), lambda: len(holds()) == 3, tmp_path)
+    with jobs(host, 2) as runs:
+        wait_until(lambda: len(running_jobs(host)) == 2, "a job on the GPU whose container never started", timeout=300)
+        assert len({host.docker_exec(name, "ls /dev/nvidia[0-9]") for name in running_jobs(host)}) == 2
+        host.docker_exec(survivor, ": >/done")
+        wait_until(lambda: len(set(running_jobs(host)) - {survivor}) == 2, "a job on the other GPU", timeout=300)
+    assert [run.result().rc for run in runs] == [0, 0]
+    assert holds() == ["server.env"]
 
 
 def test_the_server_restarts_afterwards_also_at_a_boot_and_its_env_stays_private(host):

@@ -90,6 +90,7 @@ CONVERGED = [
     "bootargs/iommu",
     "cdi-nvidia.stamp",
     "devices.json",
+    "events-counted.json",
     "events/bound-job-1-1800000000.json",
     "holds/job.json",
     "k8s-join.json",

@@ -97,7 +97,7 @@ def test_an_unsupported_device_is_not_an_option_error(device: dict[str, str]) ->
         (of(binding=None), "assignments[0] has no binding"),
         (of(devices=None), "assignments[0] has no devices"),
         (of(devices=[]), "assignments[0] has no devices: list at least one."),
-        (of(devices=[{"device_class": "gpu"}]), "assignments[0].devices[0] has no id."),
+        (of(devices=[{"device_class": "gpu"}]), "assignments[0].devices[0] has no id or count."),
         (of(devices=[A]), f"assignments[0].devices[0] must be a mapping, not a string ({A!r})."),
         (of(devices=[{"id": A, "node": 1}]), "Unknown key 'assignments[0].devices[0].node'"),
         (

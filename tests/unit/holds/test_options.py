@@ -69,9 +69,9 @@ def test_a_device_alias_gives_the_same_hold_as_its_atom(monkeypatch, kind):
     again = run(assignments=[job(device), job(device, name="rival")])
     assert again["kept"] == ["job"]
     assert again["notes"] == []
-    assert again["failures"] == [
-        {"allocation_id": "rival", "reason": "overlap", "message": f"{atom} is assigned to job"}
-    ]
+    [failure] = again["failures"]
+    assert (failure["allocation_id"], failure["reason"]) == ("rival", "overlap")
+    assert failure["message"].startswith(f"{atom} is assigned to job.\n")
     assert not run(assignments=[job(device)])["changed"]
 
     del host.programs["nvidia-smi"]
@@ -86,7 +86,7 @@ def test_a_device_alias_gives_the_same_hold_as_its_atom(monkeypatch, kind):
 def test_an_unknown_name_or_index_is_a_missing_device(host, name):
     (failure,) = run(assignments=[job({"id": name})])["failures"]
     assert failure["reason"] == "device-missing"
-    assert failure["message"] == f"{name} not present"
+    assert failure["message"].startswith(f"{name} not present")
 
 
 def test_loose_options_become_the_canonical_ones():

@@ -45,13 +45,13 @@ def groups(done: Plan) -> dict[str, list[str]]:
 
 
 RELEASE = ["remove", "remove", "write", "remove"]  # env file, specification, event, record
-BIND = ["write"] * 5  # record, specification, env file, event, record
+BIND = ["write"] * 6  # record, specification, env file, CDI name, event, record
 
 
 def test_each_release_and_bind_has_its_own_group() -> None:
     done = plan(Section((NEW,)), State(held=LEAVING, cards=(Card(A), Card(B))), History())
     assert groups(done) == {"old": RELEASE, "new": BIND}
-    assert [step.group for step in done.steps] == ["old"] * 4 + ["new"] * 5
+    assert [step.group for step in done.steps] == ["old"] * 4 + ["new"] * 6
     assert done.extra_results == {"held": ["old"], "releasing": [], "failures": []}
 
 

@@ -81,6 +81,7 @@ def test_the_steps_of_a_bind_are_in_order() -> None:
         "write STATE/holds/a1.json",
         "write /etc/cdi/bcd-a1.json",
         "write /run/bcd/allocations/a1.env",
+        "write /etc/cdi/bcd.name.a1.json",
         f"write STATE/events/bound-a1-1-{host.unix}.json",
         "write STATE/holds/a1.json",
     ]
@@ -330,6 +331,7 @@ def test_the_steps_of_a_release_are_in_order() -> None:
     before = len(host.calls)
     promises.check_is_truthful(UNIT, lambda: host, section(generation=2))
     assert changes(host, before) == [
+        "remove /etc/cdi/bcd.name.a1.json",
         "remove /run/bcd/allocations/a1.env",
         "remove /etc/cdi/bcd-a1.json",
         f"write STATE/events/released-a1-1-{host.unix}.json",

@@ -167,8 +167,8 @@ def story(strike: Callable[[str], None], counted: tuple[str, ...], stride: int) 
 
     assert in_child(watched) == 0, Path("/half").read_text(encoding="utf-8")
     want = told(visible())
-    # The vendor's specification, three files of three holds; five were bound, two released, one failed.
-    assert len(want) == 1 + 3 * 3 + 5 + 2 + 1
+    # The vendor's specification, three files of three holds, two names; five were bound, two released, one failed.
+    assert len(want) == 1 + 3 * 3 + 2 + 5 + 2 + 1
     for at in range(1, MOST, stride):
         restore(before)
 

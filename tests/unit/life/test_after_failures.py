@@ -52,7 +52,7 @@ def test_a_limited_patch_day_names_the_rest_of_the_pool(after):
     assert "nothing is left to do" in life.last.summary
 
 
-def test_a_reboot_that_lacks_settings_does_not_send_back_to_the_failed_reset(after):
-    life = after("docker spares-servers: hold; converge; xid 119; reset; next xid119@gpu_reset; next")
+def test_the_reboot_that_a_failed_reset_advises_passes_on_a_host_with_a_hold(after):
+    life = after("docker spares-servers: hold; converge; xid 119; reset; next xid119@gpu_reset")
     [command] = advice.commands(life.last)
     assert life.run(command).passed == ["gpu-01"]

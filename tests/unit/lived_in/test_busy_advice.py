@@ -92,12 +92,12 @@ def test_no_rollout_is_offered_that_an_x_server_would_stop(host, admin, site, tm
 
 
 @on("docker")
-def test_no_rollout_is_offered_that_a_hold_on_another_gpu_would_stop(admin, site):
+def test_the_printed_rollout_keeps_a_hold_on_another_gpu(admin, site):
     serve_on_hold(site)
-    advice = printed(admin.converge({**TOOLKIT, **SECOND_GPU}))
+    section = {**TOOLKIT, **SECOND_GPU}
 
-    assert "waits" in advice
-    assert "rollout" not in advice
+    assert_done(roll_out_as_advised(site, printed(admin.converge(section)), section))
+    assert site.host.faults() == []
 
 
 @on("docker")

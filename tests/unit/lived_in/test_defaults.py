@@ -141,10 +141,12 @@ def test_other_work_prevents_a_reboot_but_no_reset(host, playbook, run, start):
 
 
 @pytest.mark.parametrize("host", ["docker"], indirect=True)
-def test_a_hold_keeps_its_gpu(host, site, playbook, request):
+def test_a_hold_keeps_its_gpu_and_its_host_is_maintained(host, site, playbook, request):
     serve_on_hold(site)
-    host.interrupted.clear()  # the servers that it has replaced
-    assert_skipped(host, request.getfixturevalue("run"))
+    result = request.getfixturevalue("run")()
+    assert result.stats[DONE[playbook]] == [NAME], result.summary
+    assert host.exists("/etc/cdi/bcd-team.json")
+    assert host.faults() == []
 
 
 @pytest.mark.parametrize("host", ["operator", "slurm"], indirect=True)

@@ -1,7 +1,7 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""A hold and its container last through every maintenance job, by the printed commands."""
+"""A hold and its container last through every maintenance job."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ TOOLKIT = {"container-toolkit": {"cdiOnly": False}}
 MPS = {"gpu-sharing": {"mode": "mps", "replicas": 4}}
 DRIVER = {"nvidia-driver": {"branch": "580"}}
 UNITS = {"gpu": TOOLKIT, "mig": {**TOOLKIT, **HALVES}, "slot": {**TOOLKIT, **MPS}}
-KEEP = {"keep_holds": True, "pause_containers": ["serve"]}
+KEEP = {"pause_containers": ["serve"]}
 JOBS = ("reload", "driver and reboot", "patch", "reboot", "reset")
 
 
@@ -80,12 +80,12 @@ def next_settings(run):
 @on("docker")
 @pytest.mark.parametrize("kind", ["gpu", *(pytest.param(kind, marks=pytest.mark.matrix) for kind in ("mig", "slot"))])
 @pytest.mark.parametrize("job", JOBS)
-def test_the_next_command_of_one_skipped_run_finishes_the_job(host, site, job, kind):
+def test_a_hold_and_its_server_last_through_the_job_without_an_option(host, site, job, kind):
     device = serve_on_hold(site, kind)
     start = prepare(site, job, UNITS[kind])
     before, untouched, boots = host.site_state(), snapshot(host), host.boots
-    settings = next_settings(start())
-    assert "container serve" in start(keep_holds=True, restart_workloads=False).stats["left_out"][NAME]
+    assert "team" in start(keep_holds=False).stats["left_out"][NAME]
+    assert "container serve" in start(restart_workloads=False).stats["left_out"][NAME]
     assert snapshot(host) == untouched
     tested = []
 
@@ -95,7 +95,7 @@ def test_the_next_command_of_one_skipped_run_finishes_the_job(host, site, job, k
             tested.extend(device["status"] for device in result["devices"])
         return result
 
-    assert_done(start(hook=record_tests, **settings))
+    assert_done(start(hook=record_tests))
     assert set(tested) == {"passed"}
     assert (host.boots == boots) == (job in ("reload", "reset"))
     assert not assign(site, device)["changed"]
@@ -119,16 +119,12 @@ def test_rollback(host, site, kind, is_automatic):
 
 
 @on("docker")
-@pytest.mark.parametrize("source", ["status", "a rollback without the settings"])
-def test_the_printed_rollback_keeps_the_hold(host, site, admin, source):
+def test_the_printed_rollback_keeps_the_hold(host, site, admin):
     serve_on_hold(site)
     before = host.site_state()
     host.machine.cards[0].cuda = f"46@{host.next_version}"
     driver_change(site, **KEEP)()
-    if source == "status":
-        advice = admin.module("host_status")["rollout"]["message"].partition("or roll back")[2]
-    else:
-        advice = driver_change(site, rollback=True)().summary.partition("Or, ")[2]
+    advice = admin.module("host_status")["rollout"]["message"].partition("or roll back")[2]
     assert follow(site, advice, section=DRIVER).stats["rolled_back"] == [NAME]
     assert_works(site, before)
 
@@ -147,7 +143,6 @@ def test_a_change_that_takes_the_device_away_needs_a_release(host, site, kind, c
     serve_on_hold(site, kind)
     untouched = snapshot(host)
     start = partial(site.run, "rollout", section={**TOOLKIT, **change})
-    assert "keep_holds" not in start().summary
     assert "Stop their users and release" in start(**KEEP).stats["left_out"][NAME]
     assert snapshot(host) == untouched
     host.play(("docker", "stop", "serve"))
@@ -160,7 +155,7 @@ def test_a_hold_lasts_through_the_partitioning_of_another_gpu(host, site):
     serve_on_hold(site)
     before = host.site_state()
     section = {**TOOLKIT, "mig-layout": {"gpus": [{"select": {"index": 1}, "layout": "all-3g.40gb"}]}}
-    assert_done(site.run("rollout", section=section, **next_settings(site.run("rollout", section=section))))
+    assert_done(site.run("rollout", section=section))
     assert_works(site, before)
 
 
@@ -288,7 +283,7 @@ def test_a_hold_that_a_killed_run_has_paused_blocks_converge(host, site, admin):
     serve_on_hold(site)
     start = prepare(site, "reset", TOOLKIT)
     assert not start(hook=after("gpu_reset", kill), **KEEP).end
-    host.unix += 3600  # the lease expires
+    pass_time(site, 3600)  # the lease expires
     installed = dict(host.apt.installed)
     assert "allocation team holds" in admin.converge({**TOOLKIT, **DRIVER})["section"]["message"]
     assert host.apt.installed == installed
@@ -303,3 +298,109 @@ def test_ignore_rollout_binds_a_hold_during_maintenance(host, site, admin):
     assert "ignore_rollout" in assign(site, device)["section"]["message"]
     assert assign(site, device, ignore_rollout=True)["bound"] == ["team"]
     assert assign(site, device)["kept"] == ["team"]
+
+
+def pass_time(site, seconds):
+    site.epoch += seconds
+    site.host.unix += seconds
+
+
+def wait_for_job(site):
+    """Bind a hold that expires on the first GPU, which nothing else uses."""
+    serve_on_hold(site)
+    site.host.play(("docker", "stop", "serve"))
+    site.host.containers.clear()
+    assign(site)
+    job = {"allocation_id": "job", "devices": [{"id": "0"}], "expires": 3600}
+    assert site.run_module("cdi_holds", False, {"assignments": [job]})["bound"] == ["job"]
+
+
+@on("docker")
+@pytest.mark.parametrize("job", ["reload", "patch", "reset"])
+def test_a_hold_is_a_job_until_it_has_expired(host, site, job):
+    wait_for_job(site)
+    start = prepare(site, job, TOOLKIT)
+    assert "hold job expires in" in start().stats["left_out"][NAME]
+    pass_time(site, 3600)
+    assert_done(start())
+    assert [hold["allocation_id"] for hold in site.admin.module("host_status")["holds"]] == ["job"]
+
+
+@on("docker")
+def test_a_waiting_hold_does_not_keep_another_gpu_from_its_reset(host, site):
+    wait_for_job(site)
+    assert_done(site.run("reset", gpus=["1"]))
+
+
+@on("docker")
+def test_reboot_now_waits_until_a_hold_has_expired(host, site):
+    wait_for_job(site)
+    units = {**TOOLKIT, "gpu-settings": {"ecc": False}}
+    assert not site.admin.converge(units)["reboot_now"]
+    pass_time(site, 3600)
+    assert site.admin.converge(units)["reboot_now"]
+
+
+@on("docker")
+def test_a_layout_releases_an_expired_hold_and_its_preview_says_so(host, site):
+    wait_for_job(site)
+    host.pause("netdata.service")
+    units = {**TOOLKIT, **HALVES}
+    assert site.admin.converge(units)["section"]["state"] == "PROGRESSING"
+    pass_time(site, 3600)
+    for check in (True, False):
+        [layout] = (unit for unit in site.admin.converge(units, check)["units"] if unit["unit"] == "mig-layout")
+        assert "job has expired and is idle, so it gives way." in layout["notes"]
+        assert layout["pending"] == []
+        assert host.exists("/etc/cdi/bcd.name.job.json") == check
+    assert host.machine.cards[0].mig
+
+
+@on("docker")
+def test_an_expired_hold_does_not_give_way_while_maintenance_has_paused_its_server(host, site):
+    device = serve_on_hold(site)
+    expiring = {"allocation_id": "team", "devices": [{"id": device}], "expires": 1}
+    assert site.run_module("cdi_holds", False, {"assignments": [expiring]})["kept"] == ["team"]
+    pass_time(site, 5)
+    rivals = []
+
+    def bind_rival(operation, perform):
+        if operation == "gpu_verify":
+            rival = {"allocation_id": "rival", "devices": [{"id": device}]}
+            rivals.append(site.run_module("cdi_holds", False, {"assignments": [rival], "ignore_rollout": True}))
+        return perform()
+
+    assert_done(patch(site)(hook=bind_rival))
+    assert [failure["reason"] for failure in rivals[0]["failures"]] == ["overlap"]
+    assert rivals[0]["released"] == []
+
+
+@on("docker")
+def test_an_expired_hold_gives_way_to_the_layout_of_a_rollout(host, site):
+    wait_for_job(site)
+    pass_time(site, 3600)
+    run = site.run("rollout", section={**TOOLKIT, **HALVES})
+    assert_done(run)
+    assert "hold job" not in run.summary
+    assert site.admin.module("host_status")["holds"] == []
+
+
+@on("docker")
+def test_a_patch_that_does_not_wait_for_a_hold_does_not_report_it_as_lost(host, site):
+    wait_for_job(site)
+    run = patch(site, ignore_declared_jobs=True)()
+    assert_done(run)
+    assert "Did not come back" not in run.summary
+
+
+@on("docker")
+def test_a_server_on_the_holds_name_lasts_through_a_new_driver(host, site):
+    serve_on_hold(site)
+    host.play(("docker", "stop", "serve"))
+    host.containers[:] = [
+        Container("serve", "vllm", "cdi", "team", computes=True, restart="always", kind="bcd.dev/gpu")
+    ]
+    host.start(host.containers[0])
+    before = host.site_state()
+    assert_done(prepare(site, "reload", TOOLKIT)())
+    assert_works(site, before)

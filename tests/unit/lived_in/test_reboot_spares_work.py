@@ -12,7 +12,7 @@ from tests.unit.fakes.tenants import start_guest
 from tests.unit.lived_in.administrator import printed
 from tests.unit.lived_in.sections import on
 from tests.unit.lived_in.slurm_node import JOB
-from tests.unit.lived_in.test_holds import assign, serve_on_hold
+from tests.unit.lived_in.test_holds import serve_on_hold
 from tests.unit.lived_in.test_next_boot import ARGUMENT
 from tests.unit.lived_in.workloads import LOGIN, add, bench, start_on_gpu, start_service
 
@@ -83,12 +83,10 @@ def test_a_gpu_server_that_the_boot_would_not_start_keeps_the_host_up(host, admi
 
 
 @on("docker")
-def test_a_hold_counts_while_its_workload_runs(host, site):
-    device = serve_on_hold(site)
-    assert work_of(site.admin.converge(ARGUMENT, keep_units=True)) == "the workload of hold team"
-    host.play(("docker", "stop", "serve"))
-    assert assign(site, device)["kept"] == ["team"]
+def test_the_workload_of_a_hold_is_a_server_or_a_job_like_any_other(host, site):
+    serve_on_hold(site)
     assert site.admin.converge(ARGUMENT, keep_units=True)["reboot_now"]
+    assert "serve" in work_of(site.admin.converge(ARGUMENT, keep_units=True, jobs=["serve"]))
 
 
 @on("slurm")

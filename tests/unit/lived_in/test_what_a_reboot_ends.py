@@ -295,11 +295,11 @@ def test_only_a_playbook_evicts_pods(site):
 
 
 @on("docker")
-def test_only_a_playbook_waits_for_an_unused_hold_whose_device_it_would_test(host, site):
+def test_an_unused_hold_keeps_no_host_up(host, site):
     device = serve_on_hold(site)
     host.play(("docker", "stop", "serve"))
     assert assign(site, device)["kept"] == ["team"]
-    assert [bool(answer) for answer in answers(site)] == [False, True, True]
+    assert not any(answers(site))
 
 
 @on("docker")

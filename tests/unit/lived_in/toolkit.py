@@ -53,7 +53,7 @@ def by_cdi(host, name, kind="nvidia.com/gpu"):
         specs = [spec for spec in specs if spec["kind"] == kind]
         matches = [(spec, device) for spec in specs for device in spec["devices"] if device["name"] == name]
         if matches:
-            edits = [layer["containerEdits"] for layer in matches[0]]
+            edits = [layer.get("containerEdits", {}) for layer in matches[0]]
             paths = [node["path"] for layer in edits for node in layer.get("deviceNodes", ())]
             paths += [mount["hostPath"] for layer in edits for mount in layer.get("mounts", ())]
             if kind == "bcd.dev/gpu":

@@ -11,7 +11,7 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import Refused
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import ASSIGNMENT_FIELDS, LIMITS_FIELDS
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.assignment import LIMITS_FIELDS, SPEC_ASSIGNMENT
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.node_spec.document import KEYS, parse_node_spec
 from tests import pki
 from tests.manual import texts
@@ -85,6 +85,6 @@ def test_the_schema_has_every_key_and_takes_the_manuals_spec():
     Draft202012Validator.check_schema(SCHEMA)
     assignment = SCHEMA["$defs"]["assignment"]
     assert set(KEYS) <= SCHEMA["$defs"]["spec"]["properties"].keys()
-    assert {field.wire for field in ASSIGNMENT_FIELDS} <= assignment["properties"].keys()
+    assert {field.wire for field in SPEC_ASSIGNMENT} <= assignment["properties"].keys()
     assert {field.wire for field in LIMITS_FIELDS} <= assignment["properties"]["limits"]["properties"].keys()
     Draft202012Validator(SCHEMA).validate(json.loads(texts("control-planes: Send a spec", "json")[0]))

@@ -49,4 +49,7 @@ def test_signed_devices_have_the_same_options_as_assignments() -> None:
     assignments = shape(spec()["assignments"])
     for key in ("binding", "devices"):  # a spec has no state: absent
         assignments["options"][key]["required"] = True
+    devices = assignments["options"]["devices"]["options"]
+    del assignments["options"]["expires"], devices["count"], devices["profile"]  # its control plane places and releases
+    devices["id"]["required"] = True
     assert shape(spec("sign_spec")["devices"]) == assignments

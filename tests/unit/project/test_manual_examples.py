@@ -15,11 +15,12 @@ import pytest
 import yaml
 from jsonschema import Draft202012Validator
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.devices.all_holds import normalized
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.unit_names import ORDER
 from ansible_collections.bettercompute.bcd.plugins.module_utils.entry.cli.parser import parser
 from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.config_file import parse_config
 from ansible_collections.bettercompute.bcd.plugins.module_utils.holds import assignment
-from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.options import normalize_options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.trust.config import text_warnings
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.normalize import merge_units, normalize_units
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.settings import refusal
@@ -93,7 +94,7 @@ def test_settings_and_options_are_valid(block: Block) -> None:
             section = units_of("inventory.yml") | units_of("gpus.yml")
             assert_valid_section(merge_units(section, value))
         elif key == "bcd_devices_assignments":
-            assert assignment.check(normalize_options({"assignments": value}))
+            assert assignment.check({"assignments": normalized(HoldsOptions(assignments=value)).assignments})
         elif key == "pools":
             assert check_fleet(document) == []
             assert list(Draft202012Validator(SCHEMA).iter_errors(document)) == []

@@ -9,15 +9,14 @@ import json
 
 import pytest
 
-from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.node_spec.desired import accepted_config
-from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import run_holds
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.roles.devices import refuse_lone_passthrough
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.variables import InvalidVariable, Variables
-from tests.unit.entry.helper.helped import DEVICES, ask, stand_in
+from tests.unit.entry.helper.helped import stand_in
 from tests.unit.fakes.hold_host import KUBERNETES, VENDOR, add_kubelet, assign, hold_host, record, uuids
 from tests.unit.fakes.slice_host import run_in, slice_folder
 from tests.unit.fakes.tasks import run_task
+from tests.unit.roles.hold_writers import agent, helper, inventory, node_spec, task
 
 GPU, OTHER = uuids(hold_host())
 ASKED = "/var/lib/bcd-hostconfig/asked.json"
@@ -36,28 +35,8 @@ def host(monkeypatch):
     return stand_in(monkeypatch, hold_host())
 
 
-def task(*assignments, **options):
-    return run_task("cdi_holds", assignments=list(assignments), **options)
-
-
-def inventory(*assignments, **options):
-    return task(*assignments, writer="inventory", **options)
-
-
-def node_spec(*assignments, **options):
-    return task(*assignments, node_spec="given", **options)
-
-
-def helper(*assignments, **options):
-    return ask(DEVICES, assignments=list(assignments), **options)
-
-
-def agent(host):
-    return run_holds(accepted_config(host).devices, False)
-
-
 def held(host):
-    return [name.removeprefix("bcd-").removesuffix(".json") for name in host.names("/etc/cdi") if name != "nvidia.json"]
+    return [name[4:].removesuffix(".json") for name in host.names("/etc/cdi") if name.startswith("bcd-")]
 
 
 def warnings(result):
@@ -107,9 +86,13 @@ def test_an_empty_list_is_refused_unless_it_is_exclusive(host, run):
     assert run(exclusive=True)["released"] == ["job", "server"]
 
 
-@pytest.mark.parametrize("key", ["binding", "devices"])
-def test_only_a_release_may_omit_a_key(host, key):
-    assert f"assignments[0] has no {key}" in task({**SERVER, key: None})["msg"]
+def test_only_a_release_may_omit_the_devices(host):
+    assert "assignments[0] has no devices" in task({**SERVER, "devices": None})["msg"]
+
+
+def test_only_a_node_spec_needs_a_binding(host):
+    assert "assignments[0] has no binding" in node_spec({**SERVER, "binding": None})["msg"]
+    assert task({**SERVER, "binding": None})["holds"][0]["binding"] == "BINDING_HOLD"
 
 
 def test_a_hold_of_an_earlier_release_belongs_to_whoever_lists_it_next(host):

@@ -13,8 +13,8 @@ from ...engine.asked import Asked
 from ...engine.codes import STALE_GENERATION
 from ...engine.host import Host
 from ...engine.outcome import Advice, Outcome, Pending
-from ...engine.plan import History, Hook, Plan, Unit
-from ...engine.predicted_host import deferred
+from ...engine.plan import Plan, Unit
+from ...engine.predicted_host import deferred, is_known
 from ...engine.reconcile import Goal, converge
 from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
@@ -24,15 +24,16 @@ from ...engine.writer_kinds import INVENTORY, NAMED, SPEC, TASK
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed, join_texts
 from ...formats.redaction import hide_value
 from ...holds.aliases import Selections, resolve_aliases, resolve_passthrough
-from ...holds.assignment import FIELDS, KUBERNETES, RESERVED_VARIABLES, Section
+from ...holds.assignment import FIELDS, HOLD, KUBERNETES, RESERVED_VARIABLES, SLOT, SPEC_FIELDS, InvalidDevices, Section
 from ...holds.assignment import check as check_assignments
 from ...holds.events import failed_event as event
+from ...holds.offers import describe_offers
 from ...holds.options import normalize_options
 from ...holds.plan import NOT_COMPARED
-from ...holds.probe import read_cards
+from ...holds.probe import read_cards, read_offers
 from ...holds.probe import read_held as read_holds
 from ...holds.rejected import split_assignments
-from ...holds.state import BOUND, Awaited, Event, Held, State
+from ...holds.state import BOUND, Event, Held, State
 from ...holds.unit import ACKNOWLEDGEMENT_UNIT as ACKNOWLEDGEMENT
 from ...holds.unit import UNIT
 from ...limits import check_limits
@@ -52,6 +53,8 @@ from ..writers import list_claims
 from .hold_writers import Merged, changed_names, kept_selections, merge_holds, with_merged
 from .holds_service import with_boot_service
 from .holds_success import is_predicted_to_fail, is_unmet, undone_names, withheld_names, without_others
+from .hooks import AddEarlierState, RecordRounds
+from .own_events import OwnEvents
 
 OBSERVED = f"{STATE}/devices.json"  # has the observed generation
 MAX_HELPER_ENTRIES = 4096
@@ -90,13 +93,21 @@ class HoldsRun(NamedTuple):
     is_unapplied: bool | None = None  # set for a bare spec that only acknowledged
     is_unmet: bool = False  # it fails a task that does not set `fail_on`
     others: Sequence[Mapping[str, Any]] = ()  # in check mode, the holds of other writers, from `list_claims`
+    chosen: Mapping[str, list[str]] = {}  # the devices of the input's holds with `count`, also in check mode
 
 
 def normalized(options: HoldsOptions) -> HoldsOptions:
     """Return the options in canonical form. Raises Refused."""
     check_limits("The input of cdi_holds", options._asdict())
     check_names(options)
-    return options._replace(**normalize_options(options._asdict()))
+    options = options._replace(**normalize_options(options._asdict()))
+    if holds_policy(options).is_spec or not isinstance(options.assignments, list):
+        return options
+    return options._replace(assignments=list(map(_with_default_binding, options.assignments)))
+
+
+def _with_default_binding(entry: Any) -> Any:
+    return {**entry, "binding": HOLD} if isinstance(entry, Mapping) and entry.get("binding") is None else entry
 
 
 def with_signed_options(options: HoldsOptions, host: Host) -> HoldsOptions:
@@ -121,7 +132,7 @@ def _admit(options: HoldsOptions, host: Host) -> bool:
     """Return whether the pass will accept the options of a new signed spec."""
     try:
         settings = wire_settings(FIELDS, options._asdict())
-        check_assignments(settings)
+        check_assignments(settings, SPEC_FIELDS)
         Signing(options.signing_key, host).prepare(settings)
     except Refused:
         return False
@@ -177,8 +188,8 @@ def _run_pass(options: HoldsOptions, policy: Policy, host: Host, records: StateF
     older = [] if is_partial else guard.older_warnings(_as_ordered(options, merged), "devices", records)
     if policy.is_replay:
         options = options._replace(signing_key=allowed_signing_key(options.signing_key, host, records))
-    rounds = _RecordRounds()
-    finished = _reconcile(rounds.watching(unit), options, merged, rounds, host, records, root)
+    rounds = RecordRounds()
+    finished = _reconcile(unit, options, merged, rounds, host, records, root)
     if is_refused(finished.outcome):
         finished = finished._replace(is_stale=bool(older))
     else:
@@ -187,16 +198,27 @@ def _run_pass(options: HoldsOptions, policy: Policy, host: Host, records: StateF
         if not (is_partial or policy.is_replay):
             finished = _judged(finished, options, policy, host, records)
             finished = _settled(finished, options, policy, merged, rounds, host, records)
-    is_prelude = options.state == "absent" and not policy.is_task  # see roles/releases.py
-    covers_generation = merged.options.generation == options.generation and not is_prelude
+    covers_generation = merged.options.generation == options.generation and not _is_prelude(options)
     return _with_observed_generation(finished, options.generation if covers_generation else None, host)
+
+
+def release_for_unit(allocations: Sequence[str], host: Host, records: StateFiles) -> Outcome:
+    """Release these holds ahead of a unit, and bind none."""
+    leaving = [{"allocation_id": name} for name in allocations]
+    options = HoldsOptions(assignments=leaving, state="absent", writer=INVENTORY, fail_on="never")
+    return converge_holds(options, host, records).outcome
+
+
+def _is_prelude(options: HoldsOptions) -> bool:
+    """Return whether the run only releases holds, ahead of a unit. See roles/releases.py."""
+    return options.state == "absent" and not holds_policy(options).is_task
 
 
 def _reconcile(
     unit: Unit,
     options: HoldsOptions,
     merged: Merged,
-    rounds: _RecordRounds,
+    rounds: RecordRounds,
     host: Host,
     records: StateFiles,
     root: bool,
@@ -205,9 +227,12 @@ def _reconcile(
     settings = wire_settings(unit.fields, merged.options._asdict())
     signing = Signing(options.signing_key, host)
     signing.prepare(settings)
-    events = visible_events(host) if host.predicted else ()  # before the prediction adds any
+    is_reader = _reads_journal(options)
+    own_events = None if is_reader or options.signing_key is not None else OwnEvents(host)
+    events = visible_events(host) if host.predicted and not own_events else ()  # before the prediction adds any
     conditions = condition_journal(host, records)
     warnings = list(conditions.recover()) if conditions else []
+    unit = rounds.watching(unit.with_hook(own_events) if own_events else unit)
     whole = converge(Goal(unit, settings), host, records, options.max_disruption)
     whole = _with_earlier_plans(whole, rounds.plans)
     outcome = without_others(whole, merged.others, rounds.plans, rounds.failed)
@@ -220,9 +245,13 @@ def _reconcile(
             has_pods = any(entry.get("binding") == KUBERNETES for entry in merged.options.assignments or ())
             observed = outcome._replace(failure=outcome.failure or whole.failure, pending=whole.pending)
             warnings += conditions.observe_holds(observed, has_pods)
-        events, note = _trimmed_events(rounds.first, host)
-        if note:
+        events, note = (own_events.finish(), "") if own_events else _trimmed_events(rounds.first, host)
+        if note and is_reader:
             outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
+    elif own_events and rounds.first:
+        events = tuple(event for event in rounds.first.events if not (event.error or event.acknowledged))
+    if not is_reader:
+        events = _of_input(events, merged, rounds.first)
     return HoldsRun(
         outcome,
         partial=options.assignments is None,
@@ -232,9 +261,31 @@ def _reconcile(
         root=root,
         signed=signing.done,
         unsigned=signing.error,
-        dropped=count_dropped(host),
+        dropped=count_dropped(host) if is_reader else 0,
         warnings=tuple(dict.fromkeys(warnings)),
+        chosen=_chosen_devices(options, rounds.last),
     )
+
+
+def _reads_journal(options: HoldsOptions) -> bool:
+    """Return whether the run gets every event: it answers for all holds, or acknowledges what it has read."""
+    policy = holds_policy(options)
+    return policy.is_spec or policy.is_exclusive or options.assignments is None or options.acknowledge is not None
+
+
+def _of_input(events: Sequence[Event], merged: Merged, first: State | None) -> tuple[Event, ...]:
+    """Return the events of the allocations that the run's input lists or releases."""
+    present = [*first.held, *(release.allocation for release in first.releases)] if first else []
+    own = merged.listed.union(present) - merged.others
+    return tuple(event for event in events if event.allocation in own)
+
+
+def _chosen_devices(options: HoldsOptions, last: State | None) -> dict[str, list[str]]:
+    if last is None or options.state == "absent":
+        return {}
+    entries = (entry for entry in options.assignments or () if entry["allocation_id"] in last.held)
+    names = (entry["allocation_id"] for entry in entries if any(it.get("id") is None for it in entry["devices"]))
+    return {name: [device.id for device in last.held[name].devices] for name in names}
 
 
 def _judged(finished: HoldsRun, options: HoldsOptions, policy: Policy, host: Host, records: StateFiles) -> HoldsRun:
@@ -257,7 +308,7 @@ def _settled(
     options: HoldsOptions,
     policy: Policy,
     merged: Merged,
-    rounds: _RecordRounds,
+    rounds: RecordRounds,
     host: Host,
     records: StateFiles,
 ) -> HoldsRun:
@@ -341,13 +392,17 @@ def _merge(options: HoldsOptions, policy: Policy, host: Host, records: StateFile
         held = read_holds(host, host.uid() == 0)
         merged = merge_holds(options, policy, held, records)
         _refuse_too_many(merged.options, held)
+    except InvalidDevices as error:
+        offers = deferred(read_offers, host)
+        refusal = Refused(f"{error.message} {describe_offers(offers)}") if is_known(offers) else error
+        return Merged(options), UNIT._replace(check=partial(_raise, refusal))
     except BcdError as error:
         return Merged(options), UNIT._replace(check=partial(_raise, error))
     if merged.others:
         selections.current.update({**kept_selections(merged, selections.earlier()), **selections.current})
         merged = merged._replace(options=_resolved(merged.options, host, selections))  # their GPUs may be new
-    unit = UNIT._replace(check=partial(_check, _as_ordered(options, merged), merged, held, records))
-    unit = unit.with_hook(_AwaitUnits(host, records))
+    unit = UNIT._replace(check=partial(_check, _as_ordered(options, merged), merged, held, records, host.time()))
+    unit = unit.with_hook(AddEarlierState(host, records))
     if host.predicted:
         return merged, unit
     return merged, unit.with_hook(SaveWhenAccepted(partial(_accept, options, policy, merged, selections, records)))
@@ -401,14 +456,22 @@ def _as_ordered(options: HoldsOptions, merged: Merged) -> HoldsOptions:
 
 
 def _check(
-    ordered: HoldsOptions, merged: Merged, held: Collection[str], records: StateFiles, given: dict[str, Any]
+    ordered: HoldsOptions, merged: Merged, held: Collection[str], records: StateFiles, time: int, given: dict[str, Any]
 ) -> Section:
     """Return the section with its writers. Refuses an older generation that releases anything."""
     section = check_assignments(given)
     if guard.is_older(ordered, "devices", records):
         guard.refuse_older_holds(ordered, held, records)
-    section = section._replace(from_spec=merged.written_by(SPEC), guarded=merged.written_by(INVENTORY, NAMED, TASK))
+    section = section._replace(
+        from_spec=merged.written_by(SPEC),
+        guarded=merged.written_by(INVENTORY, NAMED, TASK),
+        of_tasks=merged.written_by(TASK),
+        listed=merged.listed,
+        time=time,
+        only_releases=_is_prelude(ordered),
+    )
     has_slots = any(is_slot(device.id) for entry in section.assignments for device in entry.devices)
+    has_slots |= any(request.device_class == SLOT for entry in section.assignments for request in entry.requests)
     return section._replace(replicas=_replicas(records)) if has_slots and "slot_count" not in given else section
 
 
@@ -420,53 +483,6 @@ def _replicas(records: StateFiles) -> int | None:
     from ...units.gpu_sharing.settings import check
 
     return check(settings).replicas
-
-
-class _AwaitUnits(Hook):
-    """Adds what unfinished units will provide to new holds. That is read once, before the pass releases any hold."""
-
-    def __init__(self, host: Host, records: StateFiles) -> None:
-        self._host = host
-        self._records = records
-        self._awaited: Awaited | None = None
-
-    def after_probe(self, settings: Any, observed: Any) -> Any:
-        if all(entry.allocation in observed.held for entry in settings.assignments):
-            return observed
-        if self._awaited is None:
-            from ...holds.awaited import read_awaited  # not for a converged pass
-
-            self._awaited = read_awaited(self._host, self._records, settings, observed)
-        return observed._replace(awaited=self._awaited)
-
-
-class _RecordRounds(Hook):
-    """Records the first and the last observed state of the holds, and every plan."""
-
-    def __init__(self) -> None:
-        self.first: State | None = None
-        self.last: State | None = None
-        self.plans: list[Plan] = []
-        self.failed: set[str] = set()  # the step groups
-
-    def watching(self, unit: Unit) -> Unit:
-        """Return the unit with this hook. Only its planner learns which step groups have failed."""
-
-        def plan(settings: Any, observed: Any, history: History) -> Plan:
-            self.failed = set(history.failed)
-            return unit.plan(settings, observed, history)
-
-        return unit._replace(plan=plan).with_hook(self)
-
-    def after_probe(self, settings: Any, observed: Any) -> Any:
-        if isinstance(observed, State):  # an acknowledgement reads only the journal
-            if self.first is None:
-                self.first = observed
-            self.last = observed
-        return observed
-
-    def after_plan(self, settings: Any, observed: Any, plan: Plan) -> None:
-        self.plans.append(plan)
 
 
 def _with_earlier_plans(outcome: Outcome, plans: list[Plan]) -> Outcome:
@@ -578,6 +594,7 @@ def _section(finished: HoldsRun, state: str, conditions: list[dict[str, str]]) -
     return {
         **_allocation_changes(finished),
         "holds": _holds(finished),
+        **({"chosen": finished.chosen} if finished.chosen else {}),
         "failures": _failures(finished.outcome),
         "section": {
             "state": state,

@@ -18,8 +18,9 @@ from ...engine.settings import wire_settings
 from ...engine.state_files import StateFiles
 from ...engine.writer_kinds import INVENTORY, SPEC, Writer
 from ...errors import Refused
+from ...formats.redaction import is_assignment_line
 from ...formats.text import join_first
-from ...holds.assignment import ALLOCATION, FIELDS, Assignment, check, passthrough_name
+from ...holds.assignment import ALLOCATION, FIELDS, KUBERNETES, SPEC_FIELDS, Assignment, check, passthrough_name
 from ...holds.edits import changed_keys
 from ...holds.state import Held
 from ..accepted_input import with_holds
@@ -62,6 +63,7 @@ class Merged(NamedTuple):
     earlier: Mapping[str, Entry] = {}
     earlier_writers: Mapping[str, Writer] = {}
     warning: str = ""
+    listed: frozenset[str] = frozenset()  # the entries that the run's own input adds or keeps
 
     def written_by(self, *kinds: str) -> frozenset[str]:
         """Return the names that writers of these kinds have."""
@@ -76,7 +78,7 @@ def merge_holds(options: HoldsOptions, policy: Policy, held: Mapping[str, Held],
     given = _checked_entries(options, policy)
     if policy.is_spec:  # its other options come from the role's variables
         writers = {name: SPEC if entry.is_hold else INVENTORY for name, entry in given.items()}
-        return Merged(options, {**writers, **dict.fromkeys(held, SPEC)})
+        return Merged(options, {**writers, **dict.fromkeys(held, SPEC)}, listed=frozenset(given))
 
     earlier = _read_entries(asked, held)
     protected = {name for name in earlier if asked.hold_writers.get(name) == SPEC and not policy.takes_over}
@@ -96,6 +98,7 @@ def merge_holds(options: HoldsOptions, policy: Policy, held: Mapping[str, Held],
         earlier,
         asked.hold_writers,
         _kept_warning(policy, protected - given.keys(), set(held) - writers.keys()),
+        frozenset(own),
     )
 
 
@@ -130,17 +133,44 @@ def _checked_entries(options: HoldsOptions, policy: Policy) -> Entries:
                 name = entry.get("allocation_id")
                 raise Refused(f"Invalid allocation_id {name!r}: use up to 80 letters, digits or underscores.")
         checked = options._replace(assignments=[])
-    check(wire_settings(FIELDS, checked._asdict()))
+    section = check(wire_settings(FIELDS, checked._asdict()), SPEC_FIELDS if policy.is_spec else FIELDS)
+    if not policy.is_spec:
+        for assignment in section.assignments:
+            _refuse_unusable(assignment, policy)
     return _to_entries(options)
+
+
+def _refuse_unusable(assignment: Assignment, policy: Policy) -> None:
+    """Refuse only new input, because an accepted assignment must not keep the other writers' from being applied."""
+    name = assignment.allocation
+    if assignment.expires and not policy.is_task:
+        raise Refused(
+            f"{name} has expires, which only a task's hold takes: every converge would bind this one again. Remove "
+            "expires, or bind the hold with the module cdi_holds."
+        )
+    if assignment.expires and assignment.binding == KUBERNETES:
+        raise Refused(f"{name} has expires, but a Kubernetes hold has no workload of its own to wait for. Remove it.")
+    for at, line in enumerate(assignment.env):
+        if not is_assignment_line(line):
+            raise Refused(f"env[{at}] of {name} must have the form KEY=VALUE, without a colon or a space in KEY.")
 
 
 def _read_entries(asked: Asked, held: Mapping[str, Held]) -> Entries:
     """Return the accepted entries, with one for each hold that the record lacks."""
-    entries = _to_entries(asked.devices)
+    entries = _without_expired(_to_entries(asked.devices), held)
     for name, hold in held.items():
         if name not in entries and name not in asked.hold_writers and not hold.error:
             entries[name] = Entry("assignments", _to_assignment(hold))
     return entries
+
+
+def _without_expired(entries: Entries, held: Collection[str]) -> Entries:
+    """An assignment with `expires` lasts only as long as its hold."""
+    return {
+        name: entry
+        for name, entry in entries.items()
+        if name in held or not (entry.option == "assignments" and entry.value.get("expires"))
+    }
 
 
 def _replaced_names(policy: Policy, earlier: Entries, writers: Mapping[str, Writer], held: Collection[str]) -> set[str]:
@@ -219,6 +249,7 @@ def _to_assignment(held: Held) -> dict[str, Any]:
         "devices": [device._asdict() for device in held.devices],
         "limits": None if held.limits is None else held.limits._asdict(),
         "env": list(held.env),
+        **({"expires": held.expiry.seconds} if held.expiry else {}),
     }
 
 
@@ -252,6 +283,7 @@ def with_merged(
         writers.pop(name, None)
         if name in merged.earlier_writers:
             writers[name] = merged.earlier_writers[name]
-    options = _with_entries(merged.options, entries) if undone else merged.options
+    entries = entries if held is None else _without_expired(entries, held)
+    options = merged.options if entries == _to_entries(merged.options) else _with_entries(merged.options, entries)
     present = writers if held is None else _of_present(writers, entries, held)
     return with_holds(asked, to_kept(KeptHolds, options._asdict()), present)

@@ -16,7 +16,7 @@ from ...engine.file_steps import HEADER
 from ...errors import Refused
 from ...formats import foreign, toml, yaml_subset
 from ...formats.foreign import Fields, fields_of, select, whole
-from ...formats.redaction import shorten_urls
+from ...formats.redaction import is_assignment_line, shorten_urls
 from ...holds.assignment import RESERVED_VARIABLES
 from ...holds.env_file import PLAIN
 from ...nvidia.cdi.spec import VENDOR_KIND
@@ -156,8 +156,8 @@ def _with_placeholders(value: Any, fields: Any, hidden: Placeholders) -> Any:
 
 def variable(line: Any, hidden: Placeholders) -> str:
     """Hide the value of a container's NAME=value, unless bcd or nvidia-ctk sets it."""
-    name, equals, value = str(line).partition("=")
-    if not equals:
+    name, _equals, value = str(line).partition("=")
+    if not is_assignment_line(str(line)):
         return hidden.hide(line)
     if not value or name in RESERVED_VARIABLES or CDI_VARIABLES.fullmatch(name):
         return str(line)

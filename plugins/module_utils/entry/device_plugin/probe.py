@@ -9,13 +9,13 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import deferred, is_known
 from ...errors import BcdError
-from ...formats.pci_address import normalize_pci_address
 from ...health.assessment import assess, is_monitored
 from ...holds.probe import read_cards, read_held, read_vendors
 from ...nvidia.claims import read_pending_releases
 from ...nvidia.gpu import Gpu, is_atom
 from ...nvidia.mig.model import require_profile
 from ...nvidia.mig.probe import Tables
+from ...nvidia.pci import numa_node
 from ...nvidia.pods import read_checkpoints
 from ...nvidia.smi.client import IDENTITY_FIELDS, listed_gpus
 from ...nvidia.smi.per_gpu import Row, each_gpu
@@ -58,7 +58,7 @@ def read_gpus(real: Host, with_traits: bool = False) -> Gpus:
     try:
         cards = read_cards(host)
         findings = assess(host).fatal if is_monitored(host) else ()
-        numa = {card.uuid: node for card in cards if (node := _numa_node(host, card.pci)) is not None}
+        numa = {card.uuid: node for card in cards if (node := numa_node(host, card.pci)) is not None}
         rows = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else ()
         tables = Tables(host)
         with_mig = {card.uuid for card in cards if not is_known(card.mig) or card.mig}
@@ -83,10 +83,3 @@ def _read_traits(host: Host, gpu: Gpu, row: Row, tables: Tables | None) -> dict[
                 gpu.name, sizes.get(profile._replace(compute=profile.slices), 0), device.profile
             )
     return traits
-
-
-def _numa_node(host: Host, pci: str) -> int | None:
-    """Return a PCI device's NUMA node. The kernel reports -1 if it has none."""
-    domain, _colon, rest = (normalize_pci_address(pci) or "0:").lower().partition(":")
-    text = (host.read(f"/sys/bus/pci/devices/{int(domain, 16):04x}:{rest}/numa_node") or "").strip()
-    return int(text) if text.isdecimal() else None

@@ -12,10 +12,14 @@ from ...engine.host import Host
 from ...engine.lock import host_lock
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, StepFailed
+from ...formats.duration import describe_seconds
 from ...holds.maintenance import missing_devices
+from ...holds.probe import read_held
 from ...holds.restore import restore_holds
-from ...nvidia.claims import read_holds
-from ...system.maintenance.paused import HOLD, Client, Entry
+from ...holds.slices import read_slices
+from ...holds.users import Users
+from ...nvidia.claims import RECORDS, read_holds
+from ...system.maintenance.paused import AWAITS_WORKLOAD, GIVES_WAY, HOLD, IN_USE, Client, Entry, Work
 from ...system.maintenance.rollout_record import FAILED, read_record
 
 
@@ -25,8 +29,24 @@ class HoldMissing(StepFailed):
 
 def find_holds(host: Host) -> list[Client]:
     """Return the plain holds that can be restored from their files."""
-    plain = (hold for hold in read_holds(host) if not (hold.is_for_pods or hold.error))
-    return [Client(HOLD, hold.allocation, pauses=True) for hold in plain]
+    plain = [hold.allocation for hold in read_holds(host) if not (hold.is_for_pods or hold.error)]
+    expiring = [held for held in read_held(host).values() if held.expiry] if plain else []
+    users = Users(host, read_slices(host) if expiring else {})
+    settings = {held.allocation: GIVES_WAY for held in expiring if held.has_expired(host.time(), host.boot_id())}
+    settings.update({held.allocation: IN_USE for held in expiring if users.describe_use(held)})
+    return [Client(HOLD, name, pauses=True, setting=settings.get(name, "")) for name in plain]
+
+
+def waiting_holds(host: Host) -> list[Work]:
+    """Return a job for each hold whose `expires` is still running. Its workload may start at any moment."""
+    if not host.names(RECORDS):
+        return []
+    jobs = []
+    for name, held in read_held(host).items():
+        if held.expiry and (left := held.expiry.seconds_left(host.time(), host.boot_id())):
+            evidence = f"hold {name} expires in {describe_seconds(left)}"
+            jobs.append(Work(f"{HOLD} {name}", (), True, AWAITS_WORKLOAD, job=f"{HOLD} {name}", evidence=evidence))
+    return jobs
 
 
 def describe_missing(host: Host, entry: Entry, playbook: str) -> str:
@@ -36,8 +56,7 @@ def describe_missing(host: Host, entry: Entry, playbook: str) -> str:
         return ""
     return (
         f"The {entry.kind} {entry.name} cannot start, because no hold has {', '.join(devices)}. Assign its hold again "
-        f"and run the converge playbook. Then add the extra variable bcd_{playbook}_keep_holds=true "
-        f"to the next {playbook}."
+        f"and run the converge playbook. Then run {playbook} again."
     )
 
 

@@ -23,6 +23,7 @@ from ...system.maintenance.paused import (
     BYSTANDER,
     CONTAINER,
     ENABLED,
+    GIVES_WAY,
     HOLD,
     LABEL,
     POD,
@@ -178,7 +179,7 @@ def _await_stopped(host: Host, clients: Sequence[Client], found: Sequence[Entry]
 def _entry(client: Client) -> Entry:
     if client.kind == POD and client.pauses:
         return Entry(LABEL, client.setting)
-    return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes)
+    return Entry(client.kind, client.name, client.id, client.setting, client.is_up, client.computes, owner=client.owner)
 
 
 class _Workloads(NamedTuple):
@@ -281,9 +282,9 @@ def _combine_errors(
 
 
 def _restored_entries(pause: Pause, restart: _Restart) -> tuple[Entry, ...]:
-    """Return the entries that work again, without the bystanders that never stopped."""
+    """Return the entries that work again, without the bystanders that never stopped and the expired holds."""
     restarted = [entry for entry in pause.entries if entry.kind != BYSTANDER or entry in restart.ended]
-    return tuple(entry for entry in restarted if entry not in restart.failed)
+    return tuple(entry for entry in restarted if entry not in restart.failed and entry.setting != GIVES_WAY)
 
 
 def _declared_servers(host: Host, entries: Iterable[Entry]) -> list[Entry]:

@@ -19,7 +19,7 @@ from ...system.slurm import daemon as slurm_daemon
 from ...system.slurm import probe as slurm
 from ...system.systemd.boot import starts_at_boot
 from ...tenants.account import read_tenants
-from ...tenants.model import HOLDS, Kind, Tenant
+from ...tenants.model import Kind, Tenant
 from ...tenants.reboot import find_ended, includes
 from ...tenants.waivers import Waivers
 from .bystanders import find_running
@@ -51,7 +51,7 @@ def find_running_work(host: Host, declarations: Declarations, ignore_lost: Colle
     selection = Selection(pods=False, workloads=True, declarations=declarations)
     clients = read("GPU workloads", lambda: find_clients(host, selection))
     restarted = read("GPU workloads", lambda: _restarted(host, clients, declarations))
-    tenants = read("GPU users", lambda: read_tenants(host, kinds=(*HOLDS, *USERS), waivers=Waivers.NONE))
+    tenants = read("GPU users", lambda: read_tenants(host, kinds=USERS, waivers=Waivers.NONE))
     scheduled = read("Slurm jobs", lambda: _slurm_jobs(host)) + read("pods", lambda: _job_pods(host, declarations))
 
     ended = find_ended(work, guests, tenants, restarted=restarted, declarations=declarations, ignore_lost=ignore_lost)
@@ -65,7 +65,6 @@ def find_running_work(host: Host, declarations: Declarations, ignore_lost: Colle
         *map(_describe_job, ended.jobs),
         *(f"{mount.name}, {mount.why}" for mount in ended.mounts),
         *_name_users(host, [user for user in users if user.pid not in named], clients),
-        *_holds_in_use(tenants),
     ]
     return list(dict.fromkeys((*names, *unknown)))
 
@@ -122,11 +121,3 @@ def _name_users(host: Host, users: Sequence[Tenant], clients: Sequence[Client]) 
         else:
             nouns = {Kind.POD: "pod", Kind.GUEST: "virtual machine", Kind.GPU_CONTAINER: "container"}
             yield f"{nouns.get(user.kind, 'process')} {user.name}"
-
-
-def _holds_in_use(tenants: Sequence[Tenant]) -> Iterator[str]:
-    """A hold returns with the boot, but nothing is known of its workload."""
-    users = [it for it in tenants if it.kind in (Kind.GPU_CONTAINER, Kind.PROCESS) and not it.unreadable]
-    for hold in tenants:
-        if hold.kind in HOLDS and any(user.devices is None or hold.has_any(user.devices) for user in users):
-            yield f"the workload of hold {hold.name}"

@@ -12,6 +12,7 @@ from ...system.maintenance.declarations import Declarations
 from ...system.maintenance.paused import BY_HAND, INTERRUPTED, JOB, OF_USER, Work
 from .behaviour import Judge, Verdicts, weigh_all
 from .guests import read_guest_names, work_of_guests
+from .holds import waiting_holds
 from .jobs import started_by_hand
 from .model import Process, read_processes
 from .places import find_places
@@ -45,7 +46,7 @@ class WorkSurvey:
             has_bcd = any(process.pid in self._own for process in verdicts.place.tree.members)
             found += [work for work in _work_in(verdicts, self._own) if work.job or not has_bcd]
         found += work_of_guests(self._host, self._guests, self._processes, self._declarations)
-        return found + mounts_lost_by_reboot(self._host)
+        return found + waiting_holds(self._host) + mounts_lost_by_reboot(self._host)
 
 
 def own_pids(host: Host, processes: Sequence[Process]) -> set[int]:

@@ -63,19 +63,20 @@ def run_holds(options: HoldsOptions, check_mode: bool) -> dict[str, Any]:
         result = with_waiting_section(result, options.generation)
     if "holds" in result:
         result["holds"] = [{**held, "cdi_devices": list(map(cdi_name, held["devices"]))} for held in result["holds"]]
-        result["cdi_devices"] = [name for held in _own_holds(result, options) for name in held["cdi_devices"]]
+        result["cdi_devices"] = [cdi_name(atom) for devices in _own_devices(result, options) for atom in devices]
     if "section" in result and _fails_task(result, options.fail_on or "never"):
         result.setdefault("msg", result["section"]["message"])
     return result
 
 
-def _own_holds(result: Mapping[str, Any], options: HoldsOptions) -> list[Mapping[str, Any]]:
-    """Return the holds of the run's own assignments, in their order. A NodeSpec has all of them."""
+def _own_devices(result: Mapping[str, Any], options: HoldsOptions) -> list[list[str]]:
+    """Return the devices of each of the run's own holds, in their order. A NodeSpec has all holds."""
+    holds = {held["allocation_id"]: held["devices"] for held in result["holds"]}
+    holds.update(result.get("chosen", {}))
     if holds_policy(options).is_spec:
-        return list(result["holds"])
-    if options.state == "absent" or not result["holds"]:
+        return list(holds.values())
+    if options.state == "absent" or not holds:
         return []
-    holds = {held["allocation_id"]: held for held in result["holds"]}
     names = (entry["allocation_id"] for entry in normalized(options).assignments or ())
     return [holds[name] for name in names if name in holds]
 

@@ -12,7 +12,7 @@ from ...converge.all_units import finish, normalized, reconcile_section, with_re
 from ...converge.finished import HOST, Pass
 from ...converge.guard import may_have_control_plane
 from ...converge.option_records import from_params
-from ...converge.options import HoldsOptions, SectionOptions
+from ...converge.options import SectionOptions
 from ...converge.order import Catalog
 from ...converge.policy import Policy, section_policy
 from ...converge.result import with_warnings
@@ -30,6 +30,7 @@ from ...errors import BcdError, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from .boot_check import boot_conditions, postpone_reboot
 from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
+from .giving_way import with_expired_holds_released
 from .in_the_way import with_work_in_the_way
 from .intended import record_new_devices
 from .sparing import sparing_driver
@@ -90,10 +91,9 @@ def _all_units(name: str) -> Unit:
 
 def _predict_releases(allocations: Sequence[str], host: Host, records: StateFiles) -> None:
     """Release holds on the predicted host, as `converge` does before it tries a busy unit again."""
-    from ...converge.devices.all_holds import converge_holds  # not for a converged pass
+    from ...converge.devices.all_holds import release_for_unit  # not for a converged pass
 
-    leaving = [{"allocation_id": name} for name in allocations]
-    converge_holds(HoldsOptions(assignments=leaving, state="absent"), host, records)
+    release_for_unit(allocations, host, records)
 
 
 def _publish(
@@ -129,7 +129,7 @@ def converge_section(
 ) -> SectionRun:
     """Reconcile the section on an open host, with Slurm, the holds and a rollout. A unit's module has a `policy`."""
     policy = policy or section_policy(options)
-    units = with_slurm(catalog or _all_units)
+    units = with_expired_holds_released(with_slurm(catalog or _all_units))
     try:
         refuse_unbooted_image(host)
         if policy.defers_to_spec and may_have_control_plane(policy, records):

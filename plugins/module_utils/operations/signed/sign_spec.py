@@ -73,7 +73,7 @@ def _check_units(host: Mapping[str, Any] | None) -> None:
 def _check_devices(devices: Sequence[Mapping[str, Any]], is_complete: bool) -> list[str]:
     """Return a warning for each assignment that will fail alone. Raise Refused if hosts would refuse them all."""
     if not is_complete:
-        assignment.check({"assignments": list(devices)})
+        assignment.check({"assignments": list(devices)}, assignment.SPEC_FIELDS)
         return []
     _valid, rejected = split_assignments(devices)
     return [f"The host will fail the assignment {excerpt(it['allocation_id'])}: {it['problem']}" for it in rejected]

@@ -23,12 +23,15 @@ BYSTANDER = "bystander"  # a container that keeps running, and is started again 
 MOUNT = "mount"  # begins the name of such a `Work`
 
 ENABLED = "enabled"  # the setting of a service that a boot would have started
+IN_USE = "in use"  # that of a hold which expires, and was not idle when the pause began
+GIVES_WAY = "gives way"  # that of an expired hold which was
 # A site may declare a workload to be one of these.
 SERVER = "server"
 JOB = "job"
 
 BY_HAND = "which someone started by hand"
 INTERRUPTED = "whose unsaved progress is lost"
+AWAITS_WORKLOAD = "which no longer waits for its workload after a reboot"
 OF_USER = "which a boot starts only if it is enabled and its user lingers"
 NOT_ENABLED = "which is a declared server but is not enabled"
 NO_AUTOSTART = "for which libvirt has no autostart"
@@ -45,6 +48,7 @@ ENTRY_SHAPE = {
     "was_healthy": (bool, None),
     "listened": (bool, None),
     "starts_over": (str, None),
+    "owner": (str, None),
 }
 SHAPE = {
     "playbook": str,
@@ -71,7 +75,7 @@ class Client(NamedTuple):
     containers: Sequence[str] = ()  # the short IDs of those that stop with it
     pauses: bool = False
     obstacle: str = ""  # why it cannot be paused, and what would help
-    setting: str = ""  # a container's restart policy, or the Node label that pauses a pod
+    setting: str = ""  # a container's restart policy, the Node label that pauses a pod, IN_USE or GIVES_WAY
     is_up: bool = True  # it is not in a restart loop
     computes: bool = False
     restarts: bool = False  # a pod that lists the devices only when it starts
@@ -81,6 +85,7 @@ class Client(NamedTuple):
     uses_cuda: bool = False  # also known while nvidia-smi fails
     declared: str = ""  # SERVER or JOB
     may_be_server: bool = False  # its `job` is only a guess, which a declaration would overrule
+    owner: str = ""  # the UID of a rootless container's user
 
 
 class Running(NamedTuple):
@@ -138,7 +143,7 @@ class Entry(NamedTuple):
     kind: str
     name: str
     id: str = ""
-    setting: str = ""  # a container's restart policy, ENABLED, or the boot and the daemon in which a bystander ran
+    setting: str = ""  # as in `Client`, or ENABLED, or the boot and the daemon in which a bystander ran
     was_up: bool = True  # if not, it was already failing, and need not stay up
     computed: bool = False
     has_failed: bool = False  # a run has reported that it could not be restored
@@ -146,6 +151,7 @@ class Entry(NamedTuple):
     was_healthy: bool = False
     listened: bool = False  # on a TCP port, which stands in for a health check
     starts_over: str | None = None  # as in `Running`
+    owner: str = ""  # as in `Client`
 
     @property
     def title(self) -> str:

@@ -6,14 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.patch_record import AWAITS_REBOOT
-from ....module_utils.system.maintenance.paused import HOLD, Client
 from ...sentences import sentences
 from ..model.blocker import (
-    DEVICES_HELD,
     HOST_BROKEN,
     OTHER_PATCH,
     OUT_OF_SERVICE,
@@ -25,7 +22,6 @@ from ..model.facts import Facts
 from ..model.options import Options
 from ..model.work import Work
 from .availability import Availability
-from .remedies import HOW_TO_RELEASE, advise, describe_holds
 from .rules import REFUSALS, RULES, Rule
 from .situation import Moment, Situation
 
@@ -89,8 +85,6 @@ def unfinished_patch(cause: Blocker | None) -> Blocker:
 def find_blocker(situation: Situation) -> Blocker | None:
     """Return the blocker of the first rule that applies, or None."""
     blocker = _first_blocker(situation, RULES)
-    if blocker and blocker.code == DEVICES_HELD and situation.moment in Moment.BEFORE_EVICTION:
-        return _with_hold_advice(blocker, situation)
     if blocker and blocker.effect is Effect.ABORT and situation.moment is not Moment.PREVIEW:  # other hosts have begun
         return blocker.with_effect(Effect.FAIL)
     return blocker
@@ -103,21 +97,3 @@ def _first_blocker(situation: Situation, rules: Sequence[Rule]) -> Blocker | Non
         if reason := rule.check(situation):
             return Blocker(rule.code, rule.effect, sentences(reason.cause), reason.fix, reason.remedy)
     return None
-
-
-def _with_hold_advice(blocker: Blocker, situation: Situation) -> Blocker:
-    """Advise keep_holds if it helps, together with all that the next run would then ask for."""
-    names = [hold.name for hold in situation.plain_holds]
-    if situation.options.workloads.keep_holds or not names:
-        return blocker
-    kept = [Client(HOLD, name, pauses=True) for name in names]
-    following = _first_blocker(
-        replace(situation, pause=situation.pause.with_clients([*situation.pause.clients, *kept])), RULES
-    )
-    if following == blocker:
-        return blocker
-    advice = advise(situation.options, {"keep_holds": "true"}, "keep them through the work")
-    advised = Blocker(blocker.code, blocker.effect, describe_holds(names)).with_fix(advice).with_fix(HOW_TO_RELEASE)
-    if following and following.effect is not Effect.WAIT:
-        return advised.with_second_cause(following.after_run(None))
-    return advised

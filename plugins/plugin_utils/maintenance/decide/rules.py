@@ -155,6 +155,9 @@ RULES = (
     # Would a reboot end a job or a guest, or lose a mount?
     Rule("DevicesWouldBeLost", SKIP, running_work.mount_would_be_lost, DISRUPTION, Moment.BEFORE_EVICTION),
     Rule("JobsRunning", SKIP, running_work.guest_would_be_lost, ANY_WORK, Moment.BEFORE_EVICTION | Moment.AFTER_DRAIN),
+    Rule(
+        "JobsRunning", SKIP, running_work.hold_awaits_workload, DISRUPTION, Moment.BEFORE_EVICTION | Moment.AFTER_DRAIN
+    ),
     Rule("JobsRunning", SKIP, running_work.job_would_survive_drain, ANY_WORK, Moment.BEFORE_EVICTION),
     Rule("JobsRunning", SKIP, running_work.job_remains_after_drain, ANY_WORK, Moment.AFTER_DRAIN | Moment.REBOOT),
     # Will the host come back?

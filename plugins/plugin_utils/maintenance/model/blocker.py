@@ -17,7 +17,6 @@ from ...sentences import join_lines, sentences
 BUDGET_USED_UP = "BudgetUsedUp"
 CANARY_FAILED = "CanaryFailed"
 CANNOT_REBOOT_CONTROLLER = "CannotRebootController"
-DEVICES_HELD = "DevicesHeld"
 DRAIN_FAILED = "DrainFailed"
 FAILED_OUTSIDE_RUN = "FailedOutsideRun"
 DRAIN_ENDED = "GaveWay"

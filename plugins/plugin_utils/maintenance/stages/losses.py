@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ....module_utils.system.maintenance.abilities import CLIENTS, SERVERS, Loss, to_abilities
-from ....module_utils.system.maintenance.paused import CONTAINER, INTERRUPTED, MOUNT, NO_AUTOSTART
+from ....module_utils.system.maintenance.paused import AWAITS_WORKLOAD, CONTAINER, INTERRUPTED, MOUNT, NO_AUTOSTART
 from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.system.maintenance.unverified import Baseline
 from ...sentences import sentences
@@ -36,7 +36,8 @@ class Losses:
 
     def expect(self, jobs: Iterable[UserWork]) -> None:
         """Record programs on the host before they are ended, because this run may not reach its summary."""
-        new = [job for job in jobs if job.name not in self.ended and job.why != NO_AUTOSTART]  # the baseline has guests
+        programs = [job for job in jobs if job.why not in (NO_AUTOSTART, AWAITS_WORKLOAD)]  # the baseline has those
+        new = [job for job in programs if job.name not in self.ended]
         if new:
             self._expected += new
             self.ended.update((job.name, job.why) for job in new)

@@ -11,7 +11,7 @@ from ....module_utils.formats.text import join_first
 from ....module_utils.nvidia.clients import MIG_MANAGER_LABEL
 from ...sentences import sentences
 from ..decide.situation import Moment
-from ..model.blocker import JOBS_RUNNING, RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE, Blocker, Effect, Remedy
+from ..model.blocker import JOBS_RUNNING, RETURNED_TO_SERVICE, SCHEDULER_UNREACHABLE, Blocker, Effect
 from ..model.facts import Facts
 from ..model.names import MAX_WORKLOADS
 from ..model.outcome import Outcome
@@ -112,12 +112,9 @@ def restore_clients(context: Context, *, force: bool = False) -> None:
     if problem_of(result):
         cause, fix, _remedy = reason_of(result)
         lacks_hold = bool(result.get("lacks_hold"))
-        remedy = Remedy([f"{context.options.variable('keep_holds')}=true"]) if lacks_hold else Remedy()
         if "fix" not in result:  # the host has not got as far as its workloads
             cause = f"Its workloads stay paused, because bcd cannot resume them: {cause}"
-        state.failure = Blocker(
-            "ClientsNotRestored", Effect.FAIL, sentences(cause), fix, remedy, rules_out_kernel=lacks_hold
-        )
+        state.failure = Blocker("ClientsNotRestored", Effect.FAIL, sentences(cause), fix, rules_out_kernel=lacks_hold)
         raise Stop(state.failure)
     state.must_restore = False
     state.reloaded.update(result["reloaded"])

@@ -319,7 +319,7 @@ def test_the_next_pass_reports_an_interrupted_release(host: GpuHost, point: int)
 
 def test_an_event_that_is_acknowledged_before_its_bind_ends_is_not_sent_again(host: GpuHost) -> None:
     wanted = [hold("alloc_1", gpu(host))]
-    host.kill_at = 6  # the event is journaled, the record does not say yet that it is bound
+    host.kill_at = 8  # the event is journaled, the record does not say yet that it is bound
     with pytest.raises(Killed):
         run(host, assignments=wanted, generation=1)
     host.kill_at = 0
@@ -333,7 +333,7 @@ def test_an_event_that_is_acknowledged_before_its_bind_ends_is_not_sent_again(ho
 
 def test_an_event_that_is_acknowledged_before_its_release_ends_is_not_sent_again(host: GpuHost) -> None:
     run(host, assignments=[hold("alloc_1", gpu(host))], generation=1)
-    host.kill_at = len(host.calls) + 5  # all is done but that the record goes
+    host.kill_at = len(host.calls) + 7  # all is done but that the record goes
     with pytest.raises(Killed):
         run(host, assignments=[], generation=2)
     host.kill_at = 0
@@ -421,6 +421,7 @@ def test_state_files_are_not_in_the_diff(host: GpuHost) -> None:
     assert [entry["after_header"] for entry in result["diff"]] == [
         "/etc/cdi/bcd-alloc_1.json",
         "/run/bcd/allocations/alloc_1.env",
+        "/etc/cdi/bcd.name.alloc_1.json",
         "/etc/systemd/system-generators/bcd-holds-generator",
         "/etc/systemd/system/bcd-holds.service",
     ]

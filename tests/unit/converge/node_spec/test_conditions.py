@@ -71,7 +71,7 @@ def converge(units, check=False, plans=False, **options):
 
 
 def hold(*assignments, **options):
-    return holds_result({**HOLDS_OPTIONS, "assignments": list(assignments), **options}, False)
+    return holds_result({**HOLDS_OPTIONS, "assignments": list(assignments), "acknowledge": [], **options}, False)
 
 
 def waiting(acknowledge=()):

@@ -79,13 +79,11 @@ def test_a_reboot_without_effect_is_repeated_only_for_another_reason_or_on_reque
     assert one(probe_result(reboot_reasons={"cpu": NO_EFFECT}, ineffective_reboots=["cpu"]), again=True).blocker is None
 
 
-def test_holds_prevent_a_reboot_unless_overridden() -> None:
+def test_holds_that_are_not_kept_prevent_a_reboot_unless_overridden() -> None:
     held = probe_result(
         reboot_reasons={"cpu": WAITS}, tenants=[Tenant(Kind.HOLD, name, None, "").facts() for name in "ba"]
     )
-    assert one(held).blocker.remedy.settings == ("bcd_reboot_keep_holds=true",)
-    assert message(one(held), "DevicesHeld", Effect.SKIP).startswith("Allocations hold the host's devices: ")
-    not_kept = one(held, keep_holds=True)  # the probe lists neither as a client
+    not_kept = one(held, keep_holds=False)
     assert message(not_kept, "DevicesHeld", Effect.SKIP).startswith(
         "Allocations hold the host's devices: a, b. Release them"
     )

@@ -75,7 +75,7 @@ def test_a_failure_outside_the_run_does_not_hide_the_rollback_of_one_inside(tmp_
 def test_a_skip_is_followed_by_the_same_command_and_a_success_by_the_status(tmp_path):
     more = "-e @vars.yml -e 'bcd_hosts=a bcd_rollout_soak=10m' --limit 'a:!b'"
     assert next_lines(tmp_path, more, {"tenants": [HOLD]}) == [
-        f"Next: resolve the reasons above, then run {COMMAND} {more} -e bcd_rollout_keep_holds=true"
+        f"Next: resolve the reasons above, then run {COMMAND} {more}"
     ]
     assert next_lines(tmp_path)[0].endswith("run ansible-playbook -i fleet.yml bettercompute.bcd.status")
 

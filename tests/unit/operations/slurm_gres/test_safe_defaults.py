@@ -10,7 +10,10 @@ from contextlib import nullcontext
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge import session
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.devices import all_holds
+from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options import HoldsOptions
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import host as machine
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.run import gres_result
 from tests.gpu.fake import GpuHost
 from tests.gpu.model import Machine, Process
@@ -181,3 +184,14 @@ def test_a_host_without_gpus_passes(tmp_path, task, has_slurmd):
         Node(host, tmp_path)
     assert task(host)["state"] == "converged"
     assert host.exists(PROLOG) is has_slurmd
+
+
+def test_an_expired_hold_gives_way_unless_its_gpu_is_excluded(node, task):
+    host = node.host
+    jobs = [assign(f"job_{number}", card.uuid, expires=60) for number, card in enumerate(host.machine.cards)]
+    all_holds.converge_holds(HoldsOptions(assignments=jobs), host, StateFiles(host))
+    host.unix += 61
+    node.change(gres=ONE)
+    assert "job_1 has expired and is idle, so it gives way." in task(host, **NOT_FIRST)["notes"]
+    assert offered(node.loaded) == [["/dev/nvidia1"]]
+    assert host.names("/var/lib/bcd-hostconfig/holds") == ("job_0.json",)

@@ -137,6 +137,8 @@ def holds(snapshot: Snapshot) -> Iterator[CheckResult]:
             WARNING,
             f"{path} has the wrong owner or mode, or is a symlink. Converge the devices to fix it.",
         )
+    for advice in state.idle:
+        yield CheckResult(OK, f"Hold {advice}")
 
 
 def device_plugin(snapshot: Snapshot) -> Iterator[CheckResult]:

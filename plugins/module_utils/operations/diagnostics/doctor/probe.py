@@ -9,16 +9,18 @@ import re
 from collections.abc import Callable
 from typing import Any
 
+from ....converge.devices.idle_holds import advise_on_tasks_holds
 from ....converge.installed_program import is_other_release
 from ....engine.host import Host
 from ....engine.lock import PATH as LOCK
 from ....engine.outcome import describe_bug
-from ....engine.predicted_host import Unknown, deferred
+from ....engine.predicted_host import Unknown, deferred, is_known
 from ....engine.root_config import is_root_file
 from ....engine.root_config import read_host_config as read_config
 from ....engine.state_files import ACCEPTED_INPUT, APPLIED, PASS_FILES, REBOOTS, StateFiles
 from ....engine.state_format import STATE, Fields, StateFile
 from ....engine.unit_names import ORDER
+from ....engine.writer_kinds import SPEC
 from ....errors import SEEN_AS_ROOT, BcdError, NotKnownYet, Refused, StepFailed
 from ....health.assessment import Health, assess, is_assessed, is_monitored
 from ....health.driver_fault import read_driver_fault
@@ -343,6 +345,8 @@ def probe_holds(host: Host) -> Holds:
     if host.uid() != 0:
         raise NotKnownYet(SEEN_AS_ROOT)
     live = read_held(host)
+    records = StateFiles(host)
+    has_reader = _has_control_plane(records)
     waiting = read_releases(host)
     releases_error = f"{waiting.error.rstrip('.')}, so {EVERY_GPU_HELD}." if waiting.error else ""
     if waiting.lost and not releases_error:
@@ -357,9 +361,16 @@ def probe_holds(host: Host) -> Holds:
         releases=tuple((release.allocation, release.asked) for release in waiting.releases),
         releases_error=releases_error,
         lacks_boot_service=bool(live) and host.exists(SYSTEMD_RUN_DIR) and not has_unit(host, HOLDS_SERVICE),
-        events=sum(not (event.error or event.acknowledged) for event in read_events(host)),
+        events=sum(not (event.error or event.acknowledged) for event in read_events(host)) if has_reader else 0,
+        idle=tuple(advise_on_tasks_holds(host, records)),
         plugin=read_conditions(host) if any(hold.binding == KUBERNETES for hold in live.values()) else (),
     )
+
+
+def _has_control_plane(records: StateFiles) -> bool:
+    """Other sites need not read the events."""
+    asked = deferred(records.asked)
+    return is_known(asked) and bool(asked.devices.node_id or SPEC in asked.hold_writers.values())
 
 
 def _missing_files(hold: Held) -> tuple[str, ...]:

@@ -184,7 +184,8 @@ class Holds(NamedTuple):
     """Problems with holds.
 
     `errors` describe unreadable holds, `incomplete` holds lack a file, and `altered` files have the wrong owner,
-    mode or type. `releases` are the pending releases with their Unix times. `events` counts unacknowledged events.
+    mode or type. `releases` are the pending releases with their Unix times. `events` counts those that a control
+    plane has not acknowledged.
     """
 
     errors: tuple[str, ...] = ()
@@ -194,6 +195,7 @@ class Holds(NamedTuple):
     releases_error: str = ""
     lacks_boot_service: bool = False
     events: int = 0
+    idle: tuple[str, ...] = ()  # how to release each idle hold of a task
     plugin: tuple[Condition, ...] = ()  # the device plugin's conditions, on a host with a Kubernetes hold
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ....converge import repairs, reset_record
-from ....converge.devices import all_holds
+from ....converge.devices import all_holds, own_events
 from ....converge.node_spec import conditions, journal
 from ....engine.host import Host
 from ....engine.state_files import SHARED
@@ -46,6 +46,7 @@ FILES: tuple[StateFile[Any], ...] = (
     history.FILE,
     all_holds.FILE,
     journal.FILE,
+    own_events.FILE,
     cordon.FILE,
     cordon.HEALTH_FILE,
     health_record.FILE,

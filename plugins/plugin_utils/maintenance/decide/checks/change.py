@@ -21,7 +21,7 @@ from .....module_utils.engine.unit_names import (
 from .....module_utils.nvidia.mig.layout_syntax import wants_mig
 from .....module_utils.system.maintenance import rollout_record as phases
 from .....module_utils.system.maintenance.abilities import DEVICES, UNITS
-from .....module_utils.system.maintenance.paused import HOLD
+from .....module_utils.system.maintenance.paused import GIVES_WAY, HOLD
 from .....module_utils.system.maintenance.state import REBOOTING
 from .....module_utils.tenants.model import RESTART_DOCKER_ADVICE, Kind, Tenant, describe
 from .....module_utils.tenants.pods import arriving_pods
@@ -82,7 +82,9 @@ def _keeps_sharing(situation: Situation) -> bool:
 def hold_would_lose_devices(situation: Situation) -> Reason | None:
     """A hold would lose its devices for good."""
     facts = situation.facts
-    lost = [hold for hold in situation.plain_holds if situation.work.change.needs.takes_from(hold)]
+    expired = [client.name for client in facts.users.clients if (client.kind, client.setting) == (HOLD, GIVES_WAY)]
+    staying = [hold for hold in situation.plain_holds if hold.name not in expired]
+    lost = [hold for hold in staying if situation.work.change.needs.takes_from(hold)]
     if facts.maintenance.has_partial_change:  # a unit may only wait to recreate them; the host refuses anything else
         lost = [hold for hold in lost if f"{HOLD} {hold.name}" not in facts.users.paused]
     if not lost:

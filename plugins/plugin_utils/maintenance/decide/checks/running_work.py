@@ -11,6 +11,7 @@ from collections.abc import Collection
 from .....module_utils.engine.unit_names import NVIDIA_DRIVER
 from .....module_utils.formats.text import join_first
 from .....module_utils.system.maintenance.abilities import GUESTS, MOUNTS
+from .....module_utils.system.maintenance.paused import AWAITS_WORKLOAD, HOLD
 from ....sentences import join_lines, sentences
 from ...model.blocker import Reason
 from ...model.names import MAX_WORKLOADS, describe_by_clause
@@ -19,6 +20,22 @@ from ..occupancy import local_jobs, using_driver
 from ..regressions import advise_accepting
 from ..remedies import advise_ending_jobs, advise_guest_declaration, advise_server_declaration
 from ..situation import Moment, Situation
+from ..work.reset import reset_users
+
+
+def hold_awaits_workload(situation: Situation) -> Reason | None:
+    """A task's hold is a job until it has expired, whether or not the work needs a reboot."""
+    affected = situation.plain_holds
+    if WorkKind.RESET in situation.work.kinds and not will_reboot(situation):
+        affected = reset_users(situation, affected, situation.work.reset.gpus)
+    names = {f"{HOLD} {hold.name}" for hold in affected}
+    holds = [job.evidence for job in situation.ended.jobs if job.why == AWAITS_WORKLOAD and job.name in names]
+    if not (holds and situation.options.workloads.protects_declared_jobs):
+        return None
+    return Reason(
+        f"A job has reserved a GPU: {join_first(holds, MAX_WORKLOADS, '; ')}.",
+        f"Run again when it has ended. {advise_ending_jobs(situation.options)}",
+    )
 
 
 def job_would_survive_drain(situation: Situation) -> Reason | None:

@@ -19,9 +19,10 @@
     keep: "{{ bcd_report_keep | default(30) }}"
   register: bcd_saved_report # bcd_report is taken: AWX passes that statistic to the next job as a variable
 
-- name: Show the hosts' states and plans, and the report path
+- name: Show the hosts' states and plans, the report path, and the GPUs
   run_once: true # noqa: run-once[task] One report for all hosts.
   bettercompute.bcd._show:
     msg: >-
       {{ bcd_saved_report.text
-         + [bcd_saved_report.page | default('No report was written, because bcd_report_dir is empty.', true)] }}
+         + [bcd_saved_report.page | default('No report was written, because bcd_report_dir is empty.', true)]
+         + bcd_saved_report.gpus }}

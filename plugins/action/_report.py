@@ -15,6 +15,7 @@ from ansible.errors import AnsibleActionFail
 from ansible.plugins.action import ActionBase
 
 from ..module_utils.operations.diagnostics.owners import is_sick
+from ..module_utils.operations.diagnostics.text import format_fleet_gpus
 from ..plugin_utils.play_hosts import included_hosts
 from ..plugin_utils.report.document import PLACE_KEYS, PLAN, STATUS, fleet_document, places, reboot_reasons, removals_of
 from ..plugin_utils.report.driver_branches import mixed_branch_lines
@@ -85,6 +86,7 @@ class ActionModule(ActionBase):
             "changed": False,
             "page": page,
             "text": [*text, *patching_lines(document)],
+            "gpus": format_fleet_gpus(document["hosts"]),
             "ansible_stats": {"data": stats, "per_host": False, "aggregate": True},
         }
 

@@ -194,6 +194,17 @@ unlisted_gpus:
   type: list
   elements: dict
   version_added: 1.1.0
+gpu_usage:
+  description:
+    - The table of GPUs, with a row for each whole GPU, MIG device and held slot. A row has the C(device), such as V(0)
+      or V(0/gi1/ci0), its C(id), its C(model) or profile, and its GPU's C(health) and C(problems).
+    - C(owners) says in words who has it, and C(idle) whether that is a hold that nothing uses. C(accounts) are those of
+      its processes, and C(memory_mib) is the GPU memory that they use. C(since) is the Unix time at which the hold was
+      bound, or else the first of those processes started. An unknown number is null.
+  returned: always
+  type: list
+  elements: dict
+  version_added: 3.0.0
 holds:
   description: The allocations that hold GPUs on this host, as in M(bettercompute.bcd.host_info).
   returned: always

@@ -46,7 +46,7 @@ bcd_converge_units:
 """
 HOLDS = """\
 bcd_devices_assignments:
-  - {allocation_id: job_42, binding: BINDING_HOLD, devices: [{id: %s}]}
+  - {allocation_id: job_42, devices: [{count: 1}]}
 """
 STAGE = re.compile(r"^\d\d:\d\d:\d\d .*\n(?:    .*\n)*", re.MULTILINE)  # a rollout's progress
 
@@ -160,13 +160,15 @@ def converge() -> None:
 def hold() -> None:
     heading(f"3. Hold: reserve the GPU of {HELD} for a job")
     uuid = query_gpu(HELD, "uuid")
-    write_variables(f"host_vars/{HELD}.yml", HOLDS % uuid)
+    write_variables(f"host_vars/{HELD}.yml", HOLDS)
     table = below("PASS REPORT", play("converge", "--limit", HELD))
     show(table)
     expect(f"The row of {HELD}", table.splitlines()[1].split(), [HELD, "converged", "devices", "-", "-"])
-    spec = json.loads(host(HELD).read("/etc/cdi/bcd-job_42.json") or "{}")
+    text = host(HELD).read("/etc/cdi/bcd.name.job_42.json") or "{}"
+    spec = json.loads(text)
     devices = [f"{spec['kind']}={device['name']}" for device in spec.get("devices", ())]
-    expect("The CDI devices of job_42", devices, [f"bcd.dev/gpu={uuid}"])
+    expect("The CDI name of job_42", devices, ["bcd.dev/gpu=job_42"])
+    expect("The GPU behind that name", uuid in text, True)
     show(f"No unit changed this time. The job starts with:\n  podman run --device {devices[0]} ...")
 
 
@@ -179,8 +181,8 @@ def roll_out() -> None:
     show("".join(STAGE.findall(output)))
     summary = message_of("Report the results", output.partition("TASK [Fail the hosts that had errors]")[2])
     show(summary)
-    outcomes = dict(re.findall(r"(?:Failed|Skipped) \(1\): ([\w-]+):?\s+(\S+ \w+ \w+)", summary))
-    expected = {CANARY: "GPU verification failed", SPARED: f"{CANARY} stopped the", HELD: "Allocations hold the"}
+    outcomes = dict(re.findall(r"(?:Failed|Skipped) \(\d\): ([\w-]+(?:, [\w-]+)*):?\s+(\S+ \w+ \w+)", summary))
+    expected = {CANARY: "GPU verification failed", f"{SPARED}, {HELD}": f"{CANARY} stopped the"}
     expect("The start of each host's reason", outcomes, expected)
     expect("The hosts that installed driver 580", [name for name in NAMES if has_installed_580(name)], [CANARY])
     expect_good_driver()
@@ -188,8 +190,10 @@ def roll_out() -> None:
 
 def report() -> None:
     heading("5. Report: the canary's failure is on record, and the other hosts wait for a retry")
-    states = message_of("Show the hosts' states and plans, and the report path", play("status", pass_report=False))
-    show(states.rstrip().rpartition("\n")[0])  # the last line is an absolute path, of any width
+    states = message_of(
+        "Show the hosts' states and plans, the report path, and the GPUs", play("status", pass_report=False)
+    )
+    show(re.sub(r"(?m)^.*/fleet\.html$", "", states.rstrip()))  # an absolute path has any width
     expect("The drivers", reported("driver"), [GOOD] * len(NAMES))
     expect("The states", reported("state"), ["failed", "progressing", "progressing"])
     expect("The GPUs' allocations", [gpu["allocations"] for [gpu] in reported("gpus")], [[], [], ["job_42"]])

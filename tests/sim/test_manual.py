@@ -165,16 +165,13 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     assert "waits" not in default.err
     assert_shown("readme-converge", excerpt(default.out + default.err, "^gpu-01 changed", until="^"))
 
-    [query] = commands(CONTAINER, "ansible")
-    assert re.search(r"- id: (\S+)", FILES["holds.yml"])[1] in reader.run(query)
     [held] = reader.play_all(CONTAINER)
     assert row(held, "gpu-01") == "converged devices - -"
-    spec = json.loads(host.read("/etc/cdi/bcd-job_42.json"))
-    [podman] = commands(CONTAINER, "podman")
-    assert f"{spec['kind']}={spec['devices'][0]['name']}" in podman
+    spec = json.loads(host.read("/etc/cdi/bcd.name.llm.json"))
+    assert f"[{spec['kind']}={spec['devices'][0]['name']}]" in FILES["compose.yml"]
     [status] = reader.play_all("workloads: Find out who has a GPU")
-    assert re.search(r"-000000000000 +MIG off.*\n.*hold job_42", status), status
-    assert_shown("gpu-owners", textwrap.dedent(excerpt(status, "^ *GPUs", r"^ {0,2}[A-Za-z]|^$")))
+    table = textwrap.dedent(excerpt(status, "^ *host +GPU ", r"^$|^ok: "))
+    assert_shown("gpu-owners", re.sub(r"20\d\d-\d\d-\d\d \d\d:\d\d", "2027-01-15 08:00", table))
 
     [limit] = texts("gpus: Set power limits and ECC", "yaml")
     limited = reader.play(plan, "-e", json.dumps(yaml.safe_load(limit)))
@@ -184,9 +181,9 @@ def test_a_bare_gpu_host_gets_a_driver_a_hold_and_a_new_layout(reader: Reader) -
     _plan, converge = commands("gpus: Change the MIG layout", "ansible-playbook")
     changed = reader.play(converge, rc=2)
     assert "Busy: mig-layout" in row(changed, "gpu-01")
-    assert "Blocked by: allocation job_42 holds GPU-00000000" in pass_report(changed)
+    assert "Blocked by: allocation llm holds GPU-00000000" in pass_report(changed)
     assert "will no longer exist: nvidia.com/gpu=1." in " ".join(pass_report(changed).split())
-    assert json.loads(host.read("/etc/cdi/bcd-job_42.json")) == spec  # this run defined no assignments
+    assert json.loads(host.read("/etc/cdi/bcd.name.llm.json")) == spec  # this run defined no assignments
     _before, held_gpu, free_gpu = host.run("nvidia-smi", "-L").stdout.split("GPU ")
     assert re.findall(r"MIG (\S+)", held_gpu) == []
     assert sorted(re.findall(r"MIG (\S+)", free_gpu)) == ["1g.10gb", "1g.10gb", "2g.20gb", "3g.40gb"]

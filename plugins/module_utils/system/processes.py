@@ -187,6 +187,13 @@ def read_io(host: Host, pid: Pid) -> dict[str, int]:
     return {}
 
 
+def read_start(host: Host, pid: Pid) -> int | None:
+    """Return the Unix time at which the process started, or None if that is unknown."""
+    boot = re.search(r"(?m)^btime (\d+)", host.read("/proc/stat") or "")
+    started = read_stat(host, pid).started
+    return int(boot[1]) + int(started / TICKS) if boot and started else None
+
+
 def read_age(host: Host, pid: Pid) -> float:
     """Return the seconds since the process started, or 0 if that is unknown."""
     uptime = re.match(r"\d+", host.read("/proc/uptime") or "")

@@ -38,6 +38,7 @@ Within a version, keys are only added. An unknown value is `null`, and its key i
   * ``kept``, ``trust``, ``agent`` and ``patch``, as host_status has them; null of a plan.
 
 These keys are present only where they apply: a host's ``unlisted_gpus`` (like ``gpus``, those that nvidia-smi lacks),
+in a status its ``gpu_usage`` (as host_status has it),
 a unit's ``removal`` and ``refused_by_config``, a host's ``removed`` and ``removing`` (all as the modules return them),
 the ``kind`` of an agent's repair, a monitored host's ``health`` (its findings: ``code``, ``verdict``, ``uuid``,
 ``pci``, ``message``, ``count``), a host's unfinished or failed ``rollout`` (as host_status has it; it counts in

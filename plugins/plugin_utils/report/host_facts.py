@@ -93,6 +93,13 @@ STATUS_GPU = {
     "health": Maybe(TEXT),
     "problems": Maybe(Each(TEXT)),
 }
+GPU_USAGE = {
+    **dict.fromkeys(("device", "id", "health"), TEXT),
+    "model": Maybe(TEXT),
+    **dict.fromkeys(("problems", "owners", "accounts"), Each(TEXT)),
+    "idle": BOOLEAN,
+    **dict.fromkeys(("memory_mib", "since"), Maybe(NUMBER)),
+}
 FINDINGS = Each({**dict.fromkeys(("code", "verdict", "uuid", "pci", "message"), TEXT), "count": NUMBER})
 HEALTH = {"findings": Maybe(FINDINGS), "healthy": Maybe(BOOLEAN), "unreadable": Maybe(Each(TEXT))}
 PATCH = {
@@ -153,7 +160,7 @@ def _tenants(fact: Any) -> list[Tenant] | None:
 
 
 def _without_empty(facts: dict[str, Any]) -> dict[str, Any]:
-    return {key: value for key, value in facts.items() if value or key != "unlisted_gpus"}
+    return {key: value for key, value in facts.items() if value or key not in ("unlisted_gpus", "gpu_usage")}
 
 
 def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
@@ -163,6 +170,7 @@ def facts_from_status(result: Mapping[str, Any]) -> dict[str, Any]:
         if repair["kind"] is None:
             del repair["kind"]
     values["unlisted_gpus"] = maybe(result.get("unlisted_gpus"), Each(STATUS_GPU)) or []
+    values["gpu_usage"] = maybe(result.get("gpu_usage"), Each(GPU_USAGE)) or []
     gpus = (*(values["gpus"] or ()), *values["unlisted_gpus"])
     if any(gpu["health"] not in (HEALTHY, SICK, UNKNOWN) or gpu["problems"] is None for gpu in gpus):  # a release's
         values.update(with_owners(values["gpus"], None, maybe(result.get("health"), HEALTH)))

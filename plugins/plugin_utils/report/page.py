@@ -20,7 +20,7 @@ from markupsafe import Markup
 
 from ...module_utils.operations.diagnostics.owners import is_sick
 from .page_devices import GpuDiagrams
-from .page_fleet import render_health, render_patching, render_pools, render_removals, render_waits
+from .page_fleet import render_gpu_usage, render_health, render_patching, render_pools, render_removals, render_waits
 from .page_history import render_history, state_history
 from .page_host import render_host
 from .page_labels import MARKS, failing_first, host_state
@@ -63,6 +63,7 @@ def render_page(document: Mapping[str, Any], at: str = "", runs: Sequence[Mappin
         removals=render_removals(hosts, anchors),
         matrix=render_matrix(hosts, anchors, entries),
         waits=render_waits(hosts, anchors),
+        gpu_usage=render_gpu_usage(hosts, anchors),
         entries=entries.all,
         anchors=anchors,
         host_sections=host_sections,

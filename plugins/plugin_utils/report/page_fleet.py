@@ -12,6 +12,7 @@ from typing import Any
 from markupsafe import Markup
 
 from ...module_utils.operations.diagnostics.owners import all_gpus, owners_of
+from ...module_utils.operations.diagnostics.text import USAGE_COLUMNS, usage_cells
 from .document import UNMANAGED, removals_of
 from .messages import CATEGORY_TITLES, host_messages, mask_host_name, unmask_host_name
 from .page_labels import host_state
@@ -98,6 +99,12 @@ def _findings(host: Mapping[str, Any]) -> set[tuple[str, str]]:
     if findings:
         return {(finding["verdict"], finding["code"]) for finding in findings}
     return {("-", code) for gpu in all_gpus(host) for code in gpu["problems"]}
+
+
+def render_gpu_usage(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:
+    """Render the table of a status, with a row for each device."""
+    rows = [(name, usage_cells(row)) for name in sorted(hosts) for row in hosts[name].get("gpu_usage") or ()]
+    return render("gpu_usage", columns=["host", *USAGE_COLUMNS], rows=rows, anchors=anchors) if rows else Markup()
 
 
 def render_removals(hosts: Hosts, anchors: Mapping[str, str]) -> Markup:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ...module_utils.converge.summary import FAIL_ON
 from ...module_utils.converge.writers import HOLDS, describe_dropped
+from ...module_utils.operations.diagnostics.text import without_gpus
 from ...module_utils.units.normalize import normalize_unit_name
 from ..node_spec.source import read_node_spec
 from ..report.document import verdict
@@ -28,7 +29,7 @@ def judge_status(task: Any, host: Variables) -> dict[str, Any]:
     status = host.values["bcd_status"]
     if error := verdict(status, DEFAULT_FAIL_ON):
         return {"failed": True, "msg": error}
-    lines = [*(status.get("report") or ()), *_describe_lacking_units(status, host)]
+    lines = [*without_gpus(status.get("report") or []), *_describe_lacking_units(status, host)]
     return show(task, lines, lines, host.values["inventory_hostname"])
 
 

@@ -149,7 +149,7 @@ def test_a_hold_is_bound_and_blocks_a_layout(host, admin, site):
         "hold-bound", format_lines(pass_report(site.run_module("cdi_holds", False, {"assignments": assignments})))
     )
     report = "\n".join(pass_report(admin.converge({**toolkit, **HALVES})))
-    assert "allocation job_42 holds GPU-00000000" in " ".join(report.split())
+    assert "allocation llm holds GPU-00000000" in " ".join(report.split())
 
 
 @on("kubernetes")

@@ -17,6 +17,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagn
     FACTS,
     inventory,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.text import format_fleet_gpus
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import status
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.holds import holds_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.tenants.model import Kind
@@ -25,6 +26,7 @@ from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.document 
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.files import write_report
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.messages import host_lines
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.report.page import render_page
+from tests.gpu.model import Process
 from tests.kubelet.pods import Container, Pod
 from tests.unit.entry.helper import helped
 from tests.unit.fakes import sick_host
@@ -73,11 +75,15 @@ def tenants(host, tmp_path):
     return Tenants(host, host.machine.cards[0], tmp_path)
 
 
-def usage(result=None):
-    """Return the lines below each GPU's heading."""
-    text = "\n".join((result or status.status_result())["report"]).partition("\nGPUs\n")[2].partition("\n\n")[0]
-    blocks = re.split(r"(?m)^  \S.*\n", re.sub(r"(?s)\nunreadable: .*", "", text))[1:]
-    return [[" ".join(line.split()) for line in block.splitlines()] for block in blocks]
+def usage():
+    """Return the device, the health and the owners of each row of the table."""
+    text = "\n".join(status.status_result()["report"]).partition("\nGPUs\n")[2].partition("\nunreadable: ")[0]
+    rows = [re.split(" {2,}", line.strip()) for line in text.splitlines()[1:]]
+    return [(device, health, owners) for device, _model, health, owners, *_rest in rows]
+
+
+def owners():
+    return [row[2] for row in usage()]
 
 
 def info():
@@ -103,7 +109,7 @@ def free_parts(document):
 @pytest.mark.parametrize("kind", [kind.value for kind in Kind])
 def test_each_kind_of_tenant_is_an_owner_or_leaves_the_gpu_free(tenants, kind):
     getattr(tenants, kind)()
-    assert SHOWN[kind] in usage()[0][0]
+    assert SHOWN[kind] in owners()[0]
     for document in documents():
         assert free_parts(document)[0] == (SHOWN[kind] == "free")
         assert SHOWN[kind] in render_page(document)
@@ -122,7 +128,7 @@ def test_each_kind_of_tenant_is_an_owner_or_leaves_the_gpu_free(tenants, kind):
 )
 def test_an_unreadable_source_is_an_unknown_owner(tenants, damage):
     damage(tenants)
-    assert all("unknown (" in lines[0] for lines in usage())
+    assert all("unknown (" in text for text in owners())
     for document in documents():
         assert free_parts(document) == [0, 0]
         assert any(line.startswith("tenants: ") for line in document["hosts"]["a"]["unreadable"])
@@ -131,23 +137,23 @@ def test_an_unreadable_source_is_an_unknown_owner(tenants, damage):
 def test_an_idle_slurm_node_owns_its_gpus_whoever_configured_it(tenants):
     tenants.slurm_job()
     tenants.slurm_node.change(jobs={})
-    assert usage()[0][0].endswith("Slurm")
+    assert owners()[0].endswith("Slurm")
     tenants.slurm()
-    assert usage() == [["health unknown; Slurm"], ["health unknown; free"]]
+    assert owners() == ["Slurm", "free"]
 
 
 def test_a_pod_stands_for_its_processes_only(host, tenants):
     tenants.pod()
     tenants.process()
-    assert usage()[0] == ["health unknown; pod team-a/train, process 4242 (python3)"]
+    assert owners()[0] == "pod team-a/train, process 4242 (python3)"
     host.put("/proc/4242/cgroup", f"0::{POD_CGROUP}\n")
-    assert usage() == [["health unknown; pod team-a/train"], ["health unknown; free"]]
+    assert owners() == ["pod team-a/train", "free"]
 
 
 def test_a_program_that_only_has_a_gpu_open_is_named_unless_it_is_nvidias(tenants):
     tenants.client()
     tenants.service()
-    assert usage()[0] == ["health unknown; free", "opened by: 64 (Xorg)"]
+    assert owners()[0] == "free, opened by 64 (Xorg)"
 
 
 def test_mig_devices_and_slots_have_their_own_owners(host, tenants):
@@ -155,8 +161,10 @@ def test_mig_devices_and_slots_have_their_own_owners(host, tenants):
     given = (first.replace("/", "_"), f"{host.machine.cards[1].uuid}_s2")
     add_kubelet(host, Pod(UID, "train", (Container("main", given),)))
     assert usage() == [
-        ["health unknown", f"{first[41:]} 3g.40gb pod team-a/train", f"{second[41:]} 1g.10gb free"],
-        ["health unknown", "s2 pod team-a/train"],
+        (f"0/{first[41:]}", "unknown", "pod team-a/train"),
+        (f"0/{second[41:]}", "unknown", "free"),
+        ("1", "unknown", "shared"),
+        ("1/s2", "unknown", "pod team-a/train"),
     ]
     assert [free_parts(document) for document in documents()] == [[1, 2]] * 2
     tenants.hidden_process()
@@ -173,7 +181,7 @@ def test_gpus_on_vfio_pci_are_listed_with_their_guests(monkeypatch, taken):
     host.bound.update(dict.fromkeys(addresses, "vfio-pci"))
     host.sync()
     start_guest(host, 61, "<b>\x1b[2J", addresses[0])
-    assert usage()[-taken:] == [["health unknown; VM <b>\\x1b[2J"], ["health unknown; vfio-pci"]][:taken]
+    assert owners()[-taken:] == ["VM <b>\\x1b[2J", "vfio-pci"][:taken]
     for document in documents():
         assert [gpu["pci"][4:].lower() for gpu in document["hosts"]["a"]["unlisted_gpus"]] == addresses
         assert free_parts(document) == [1, 0, 0][taken - 1 : taken + 1]
@@ -183,7 +191,7 @@ def test_gpus_on_vfio_pci_are_listed_with_their_guests(monkeypatch, taken):
 def test_a_sick_gpu_is_not_free_and_its_host_is_not_green(host):
     sick_host.check()
     sick_host.xid(host, 1, 48)
-    assert usage() == [["healthy; free"], ["sick (xid-48); no owner"]]
+    assert usage() == [("0", "healthy", "free"), ("1", "sick (xid-48)", "no owner")]
     for document in documents():
         assert free_parts(document) == [1, 0]
         assert document["summary"]["sick"] == 1
@@ -196,7 +204,7 @@ def test_a_lost_gpu_is_sick_without_a_health_check(host, death):
     host.sync()
     result = status.status_result()
     assert result["report"][0].endswith("sick GPUs")
-    assert sorted(lines[0].partition(";")[0] for lines in usage(result)) == ["health unknown", "sick (gpu-lost)"]
+    assert sorted(health for _device, health, _owners in usage()) == ["sick (gpu-lost)", "unknown"]
     assert all("Sick GPUs" in render_page(document) for document in documents())
 
 
@@ -272,4 +280,24 @@ def test_an_account_that_cannot_see_other_processes_sees_no_free_gpu(host):
     start_process(host, 66, "python3")
     host.user = 1000
     host.unreadable.add("/proc/66/fd")
-    assert usage() == [["health unknown; owner unknown"]] * 2
+    assert owners() == ["owner unknown"] * 2
+
+
+def test_the_table_has_the_account_memory_and_time_of_a_device_and_shows_an_idle_hold(host, tenants):
+    host.put("/etc/passwd", "ana:x:1000:1000::/home/ana:/bin/sh\n")
+    host.put("/proc/stat", "btime 1799000000\n")
+    host.machine.cards[0].processes.append(Process(4242, "python3", memory_mib=20480))
+    start_process(host, 4242, "python3", cgroup="/user.slice/user-1000.slice/session-1.scope")
+    host.put("/proc/4242/stat", "4242 (python3) S" + " 1" * 18 + " 6000" + " 1" * 30)
+    holds_result({**HOLDS_OPTIONS, "assignments": [assign("lab", uuids(host)[1])]}, False)
+    document = whole(fleet_document({"gpu-01": status.status_result()}, source="status"))
+
+    assert format_fleet_gpus(document["hosts"]) == [
+        "host    GPU  model           health   owner                   account  memory     since (UTC)",
+        "gpu-01  0    H100 80GB HBM3  unknown  process 4242 (python3)  ana      20480 MiB  2027-01-03 18:14",
+        "gpu-01  1    H100 80GB HBM3  unknown  hold lab (idle)         -        -          2027-01-15 08:00",
+    ]
+    busy, idle = document["hosts"]["gpu-01"]["gpu_usage"]
+    assert (busy["accounts"], busy["memory_mib"], busy["since"]) == (["ana"], 20480, 1799000060)
+    assert (idle["id"], idle["idle"]) == (uuids(host)[1], True)
+    assert "<td>process 4242 (python3)</td><td>ana</td><td>20480 MiB</td>" in render_page(document)

@@ -202,6 +202,14 @@ def parse_list(text: str, allow_gaps: bool = False) -> tuple[ListedGpu, ...]:
     return tuple(listed)
 
 
+def used_memory(host: Host) -> dict[tuple[str, int], int]:
+    """Return the MiB that each compute process uses, by GPU UUID and PID, as far as the driver tells."""
+    fields = ("gpu_uuid", "pid", "used_memory")
+    rows = parse_csv(smi_output(host, f"--query-compute-apps={','.join(fields)}", CSV, silent=True), fields)
+    known = (row for row in rows if row["pid"].isdecimal() and row["used_memory"].isdecimal())
+    return {(row["gpu_uuid"], int(row["pid"])): int(row["used_memory"]) for row in known}
+
+
 def compute_apps(host: Host, gpu: str = "") -> tuple[ComputeApp, ...]:
     """Return the compute processes of all GPUs, or only of `gpu`, which is passed to -i."""
     selector = ("-i", gpu) if gpu else ()

@@ -3,8 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Present status and doctor results: summarize a host's facts, and format results for a terminal.
 
-Text fits 100 columns and contains no control characters. The summary is built on the host for its status and on the
-controller for a plan's report, so both assign MIG devices and slots to allocations in the same way.
+Text contains no control characters, and apart from tables fits 100 columns. The summary is built on the host for its
+status and on the controller for a plan's report, so both assign MIG devices and slots to allocations in the same way.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import dropwhile
 from textwrap import TextWrapper
 from typing import Any
 
@@ -23,16 +24,18 @@ from ...engine.results import UnitResult
 from ...engine.state_format import is_unix_time
 from ...engine.writer_kinds import FLEET, INVENTORY, SPEC
 from ...formats.text import counted, join_first, printable_line
-from ...nvidia.clients import is_service_program
 from ...nvidia.gpu import mig_atom
 from ...system.maintenance.rollout_status import rollout_label
 from ...system.maintenance.updates import INTENDED, describe_left_out
 from ..health.text import format_health
-from .owners import all_gpus, health_label, is_sick, labels, mig_part, owned_slots, owners_of, part_owners
+from .owners import health_label, is_sick
 
 # It runs to the end of its clause. Its first part alone would take every host.
 PLAYBOOK_COMMAND = re.compile(r"ansible-playbook (?:-i \S+|.)*?(?:[.,](?= )|$)")
 COLUMNS = 100
+GPUS = "GPUs"  # the title of the table
+USAGE_COLUMNS = ("GPU", "model", "health", "owner", "account", "memory", "since (UTC)")
+MAX_OWNERS = 3  # in a row
 MAX_ITEMS = 10  # per list
 NAMED_OTHERWISE = ("RebootRequired", "GpuUnhealthy", "NextBootBroken")  # a host's state has its own words for these
 
@@ -115,11 +118,11 @@ def format_status(result: Result) -> list[str]:
         ("units", _format_units),
         ("writers", _format_writers),
         ("devices", _format_devices),
-        ("GPUs", _format_gpus),
         ("health", _format_health),
         ("holds", _format_holds),
         ("trust", _format_trust),
         ("agent", _format_agent),
+        (GPUS, _format_gpus),
     )
     for title, format_part in parts:
         part_lines = list(format_part(result))
@@ -128,6 +131,14 @@ def format_status(result: Result) -> list[str]:
     for sentence in result["unreadable"]:
         lines += wrapped("unreadable: ", sentence)
     return lines
+
+
+def without_gpus(report: list[str]) -> list[str]:
+    """Return the lines of `format_status` without the table of GPUs, for a report that has one for all hosts."""
+    if GPUS not in report:
+        return report
+    start = report.index(GPUS)
+    return [*report[: start - 1], *dropwhile(lambda line: line.startswith(" "), report[start + 1 :])]
 
 
 def _format_next_boot(result: Result) -> Iterator[str]:
@@ -253,57 +264,30 @@ def _format_devices(result: Result) -> Iterator[str]:
         yield from wrapped("  ", line)
 
 
-def _format_gpus(result: Result) -> Iterator[str]:
-    gpus = all_gpus(result)
-    heads = table((_number(gpu["index"]), gpu["name"] or "?", gpu["uuid"], _mode(gpu)) for gpu in gpus)
-    for gpu, head in zip(gpus, heads):
-        if len(head) <= COLUMNS:
-            yield head
-        else:
-            yield from _wrapped_heading(gpu)
-        yield from _format_usage(gpu)
-        yield from _format_processes(gpu)
+def usage_cells(row: Result) -> tuple[str, ...]:
+    """Return the texts of a row of `gpu_usage`, in the order of USAGE_COLUMNS. A hold is the first owner."""
+    since = row["since"]
+    owners = [f"{owner} (idle)" if row["idle"] and at == 0 else owner for at, owner in enumerate(row["owners"])]
+    return (
+        row["device"],
+        (row["model"] or "?").removeprefix("NVIDIA "),
+        health_label(row).removeprefix("health "),
+        join_first(owners, MAX_OWNERS),
+        join_first(row["accounts"], MAX_OWNERS) or "-",
+        "-" if row["memory_mib"] is None else f"{row['memory_mib']} MiB",
+        time.strftime("%Y-%m-%d %H:%M", time.gmtime(since)) if since and is_unix_time(since) else "-",
+    )
 
 
-def _wrapped_heading(gpu: Result) -> list[str]:
-    return [
-        *wrapped(f"  {_number(gpu['index'])}  ", f"{gpu['name'] or '?'} {gpu['uuid']}"),
-        *wrapped("      ", _mode(gpu)),
-    ]
+def format_fleet_gpus(hosts: Mapping[str, Result]) -> list[str]:
+    """Format one table of the devices of these hosts of a fleet document."""
+    rows = [(name, *usage_cells(row)) for name, host in hosts.items() for row in host.get("gpu_usage") or ()]
+    return table([("host", *USAGE_COLUMNS), *rows], "") if rows else []
 
 
-def _number(index: int | None) -> str:
-    return "-" if index is None else str(index)
-
-
-def _mode(gpu: Result) -> str:
-    if gpu["mig_mode"] is None:
-        return ""
-    return f"MIG {gpu['layout'] or 'without instances'}" if gpu["mig_mode"] == "enabled" else "MIG off"
-
-
-def _format_usage(gpu: Result) -> Iterator[str]:
-    """Format a GPU's health and the owners of the whole GPU, then those of its MIG devices and slots."""
-    owners = owners_of(gpu)
-    parts = [(mig_part(device), device["profile"]) for device in gpu["mig_devices"] or ()]
-    parts += [(f"s{slot}", "") for slot in owned_slots(owners)]
-    whole = [owner for owner in owners if not (parts and owner["parts"])]
-    usage = f"; {abbreviate(labels(gpu, whole))}" if whole or not parts else ""
-    yield from wrapped("      ", f"{health_label(gpu)}{usage}")
-    heads = table(parts, "      ")
-    for (part, _profile), head in zip(parts, heads):
-        yield from wrapped(f"{head:{max(map(len, heads))}}  ", abbreviate(labels(gpu, part_owners(owners, part))))
-
-
-def _format_processes(gpu: Result) -> Iterator[str]:
-    """Format the processes of a GPU that has no known owner."""
-    if gpu["owners"] is None and gpu["processes"]:
-        processes = (f"{process['pid']} ({process['name']})" for process in gpu["processes"])
-        yield from wrapped("      processes: ", abbreviate(processes))
-    holders = [holder for holder in gpu["holders"] or () if not is_service_program(holder["program"])]
-    if holders and not owners_of(gpu):
-        clients = (f"{holder['pid']} ({holder['program']})" for holder in holders)
-        yield from wrapped("      opened by: ", abbreviate(clients))
+def _format_gpus(result: Result) -> list[str]:
+    rows = [usage_cells(row) for row in result.get("gpu_usage") or ()]
+    return table([USAGE_COLUMNS, *rows]) if rows else []
 
 
 def _format_health(result: Result) -> Iterator[str]:
@@ -314,7 +298,11 @@ def _format_health(result: Result) -> Iterator[str]:
 
 
 def _format_holds(result: Result) -> Iterator[str]:
+    """Format the holds that the table of GPUs does not show whole."""
+    shown = {row["id"] for row in result.get("gpu_usage") or ()}
     for hold in result["holds"] or ():
+        if shown.issuperset(hold["devices"]) and not hold["fault"]:
+            continue
         state = ", releasing" if hold["releasing"] else ""
         bound = f" of generation {hold['generation']}" if hold["generation"] else ""  # 0 unless the user set one
         yield from wrapped(f"  {printable_line(hold['allocation_id'])}  ", f"{hold['binding'] or 'hold'}{bound}{state}")

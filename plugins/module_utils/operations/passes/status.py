@@ -36,13 +36,15 @@ from ...nvidia.gpu import Gpu
 from ...nvidia.vfio import taken_gpus
 from ...system.maintenance.rollout_status import state_with_rollout
 from ...tenants.account import read_tenants
+from ...tenants.model import Kind
 from ...tenants.origins import Origins
 from ...units.fabric_manager.mismatch import mismatch_warnings
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
 from ..diagnostics.info import inventory
-from ..diagnostics.owners import tenant_errors, with_owners
+from ..diagnostics.owners import all_gpus, tenant_errors, with_owners
 from ..diagnostics.text import format_status, summarize_facts, summary_errors
+from ..diagnostics.usage import read_usage
 from ..health.check import current_health
 from ..helper_client.client import call_helper
 from .boot_check import boot_conditions
@@ -107,8 +109,11 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
     tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
     if tenants:
         origins = Origins(host)
-        tenants = tuple(origins.locate(tenant) if tenant.container else tenant for tenant in tenants)
+        tenants = tuple(
+            origins.locate(tenant) if tenant.container or tenant.kind is Kind.PROCESS else tenant for tenant in tenants
+        )
     result.update(with_owners(result["gpus"], tenants, health, on_bus))
+    result["gpu_usage"] = read_usage(host, all_gpus(result), tenants or ())
     fact_errors = [*facts["unreadable"], *errors.messages, *tenant_errors(tenants or ())]
     result["unreadable"] = helper_errors + _unreadable(result, list(dict.fromkeys(fact_errors)))
     _add_patch(result, PredictedHost(host))

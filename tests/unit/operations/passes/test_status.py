@@ -37,6 +37,7 @@ STATE = "/var/lib/bcd-hostconfig"
 KEYS = {
     "changed", "state", "kept", "hostname", "version", "root", "units", "section", "devices", "reboot", "gpus", "holds",
     "numa", "kernel", "driver", "trust", "agent", "unreadable", "report", "unlisted_gpus", "rollout", "patch",
+    "gpu_usage",
 }  # fmt: skip
 UNIT_KEYS = {"unit", "state", "pending", "conditions", "steps", "notes", "absent", "removal"}
 REBOOT = "cpu: CPUs 1 are isolated from the next boot: reboot the node"
@@ -335,25 +336,22 @@ def test_gpus_are_listed_with_their_devices_and_holders(gpus: GpuHost) -> None:
     ]
     assert shared["processes"] == [{"pid": 4242, "name": "python3"}]
     report = result["report"]
-    at = report.index("GPUs") + 1
     first, second = (f"gi{one['gi']}/ci{one['ci']}" for one in divided["mig_devices"])
-    assert report[at : at + 10] == [
-        f"  0  NVIDIA H100 80GB HBM3  {divided['uuid']}  MIG 3g.40gb,1g.10gb",
-        "      health unknown",
-        f"      {first}  3g.40gb  hold a1",
-        f"      {second}  1g.10gb  free",
-        f"  1  NVIDIA L40S            {shared['uuid']}",
-        "      health unknown; process 4242 (python3)",
-        "      s3   hold b1",
-        "      s11  hold b2",
-        f"  2  NVIDIA L40S            {free['uuid']}",
-        "      health unknown; free",
+    assert report[report.index("GPUs") + 1 :] == [
+        "  GPU        model    health   owner                   account  memory   since (UTC)",
+        f"  0/{first}  3g.40gb  unknown  hold a1 (idle)          -        -        2027-01-15 08:00",
+        f"  0/{second}  1g.10gb  unknown  free                    -        -        -",
+        "  1          L40S     unknown  process 4242 (python3)  -        512 MiB  -",
+        "  1/s3       slot     unknown  hold b1 (idle)          -        -        2027-01-15 08:00",
+        "  1/s11      slot     unknown  hold b2 (idle)          -        -        2027-01-15 08:00",
+        "  2          L40S     unknown  free                    -        -        -",
     ]
+    assert "holds" not in report
 
 
 @pytest.mark.parametrize(("generation", "shown"), [(0, ""), (7, " of generation 7")])
-def test_a_hold_shows_a_generation_only_if_it_has_one(gpus: GpuHost, generation: int, shown: str) -> None:
-    entry = {"devices": [{"id": uuids(gpus)[2]}], "generation": generation, "since": 1, "asked": gpus.time()}
+def test_a_hold_that_the_table_lacks_is_listed_with_any_generation(gpus: GpuHost, generation: int, shown: str) -> None:
+    entry = {"devices": [{"id": "GPU-gone"}], "generation": generation, "since": 1, "asked": gpus.time()}
     gpus.put(f"{STATE}/releasing.json", json.dumps({"version": 1, "releases": {"k1": entry}}))
     assert f"  k1  BINDING_KUBERNETES{shown}, releasing" in told(gpus)["report"]
 

@@ -50,12 +50,18 @@ PARSED_KEYS = ("Name", "Runtime", "Privileged", "CapAdd", "DeviceRequests", "Res
 
 
 class Installation(NamedTuple):
-    """The client and the files of one packaging of Docker."""
+    """The client and the files of one packaging of Docker, or of one account's Podman."""
 
     client: str
     pid_file: str
     config: str
     data_root: str
+    owner: str = ""  # the UID of a rootless one
+    as_owner: tuple[str, ...] = ()  # the command that runs the client in that account
+
+    @property
+    def command(self) -> tuple[str, ...]:
+        return (*self.as_owner, self.client)
 
 
 PACKAGE = Installation("docker", PID_FILE, CONFIG, "/var/lib/docker")
@@ -144,7 +150,7 @@ def is_healthy(host: Host, container: Container) -> bool | None:
     """
     if not container.health_check[1:]:
         return None
-    answer = host.ask((container.installation.client, "ps", "--quiet", "--no-trunc", "--filter=health=healthy"))
+    answer = host.ask((*container.installation.command, "ps", "--quiet", "--no-trunc", "--filter=health=healthy"))
     if answer.rc:
         raise StepFailed(f"Cannot read the health of container {container.name}: {answer.err.strip()}")
     return container.id in answer.out.split()

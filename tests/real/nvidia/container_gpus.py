@@ -37,6 +37,28 @@ sys.stdout.write(output)
 sys.stderr.write(errors)
 sys.exit(status)
 """
+# Wraps the toolkit's stand-in, which knows only whole GPUs, and creates the files that the driver has for MIG devices.
+MIG_TOOLKIT = """\
+#!/usr/bin/python3 -B
+import json, os, pathlib, subprocess, sys
+sys.path.insert(0, "/opt/bcd")
+from tests.gpu import model, nodes, tools
+machine = model.Machine.load(pathlib.Path("/var/lib/gpus.json").read_text())
+if sys.argv[1:3] != ["cdi", "generate"] or not any(card.mig for card in machine.cards):
+    os.execv("/opt/nvidia-ctk", sys.argv)
+for path, text in nodes.files(machine).items():
+    if "/capabilities/gpu" in path:
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        pathlib.Path(path).write_text(text)
+spec = json.loads(subprocess.check_output(["/opt/nvidia-ctk", *sys.argv[1:]]))
+spec["devices"] = json.loads(tools.ctk(machine, tuple(sys.argv[1:]))[1])["devices"]
+os.makedirs("/dev/nvidia-caps", exist_ok=True)
+for device in spec["devices"]:
+    for node in device["containerEdits"]["deviceNodes"]:
+        if not os.path.exists(node["path"]):
+            os.mknod(node["path"], 0o20444, os.makedev(node["major"], node["minor"]))
+print(json.dumps(spec))
+"""
 BOOT_UNIT = """\
 [Unit]
 DefaultDependencies=no
@@ -67,6 +89,12 @@ def plug_in(host, machine=MACHINE):
     host.write("/opt/gpus.sh", "\n".join(_boot_commands(machine)))
     host.write("/etc/systemd/system/gpus.service", BOOT_UNIT)
     host.run("systemctl enable --now gpus")
+
+
+def allow_mig(host):
+    """Let the installed toolkit describe MIG devices."""
+    host.run("mv /usr/bin/nvidia-ctk /opt")
+    host.write("/usr/bin/nvidia-ctk", MIG_TOOLKIT, 0o755)
 
 
 def _boot_commands(machine):

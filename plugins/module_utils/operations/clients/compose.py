@@ -57,7 +57,7 @@ def outlasts_one(host: Host, pid: int) -> bool:
 
 def await_start(host: Host, pause: Pause) -> None:
     """After a boot, let Compose finish its start before the containers are paused again. Raises BcdError."""
-    entries = [entry for entry in pause.of_kind(CONTAINER) if not entry.has_failed]
+    entries = [entry for entry in pause.of_kind(CONTAINER) if not (entry.has_failed or entry.owner)]
     if not entries or pause.boot_id == host.boot_id():
         return
     in_podman = {container.id for container in podman.inspect(host, [entry.id for entry in entries])}

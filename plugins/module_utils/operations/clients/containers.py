@@ -35,6 +35,7 @@ from .model import (
     has_gpu,
     only_monitor,
 )
+from .rootless import find_on_holds
 from .services import owning_services, run_by_services
 from .trees import ContainerTree
 
@@ -63,7 +64,7 @@ def declared_containers(
 
 def find_containers(host: Host, processes: Sequence[Process], selection: Selection) -> list[Client]:
     """Return the running containers that have a GPU or are named, and after them the sidecars of the paused ones."""
-    running = sorted(running_containers(host), key=lambda container: container.name)
+    running = sorted((*running_containers(host), *find_on_holds(host, processes)), key=lambda it: it.name)
     attached = run_by_services(host, processes)
     declared = declared_containers(host, running, processes, selection.declarations)
     clients: dict[str, Client] = {}
@@ -75,7 +76,8 @@ def find_containers(host: Host, processes: Sequence[Process], selection: Selecti
             continue
         client = _client(host, container, members, declared[container.id], container.name in attached)
         # These would keep the network of the stopped container, and could not start at boot without it.
-        joining = [it for it in running if _is_among(container, [it.joins])]
+        neighbors = (it for it in running if it.installation == container.installation)
+        joining = [it for it in neighbors if _is_among(container, [it.joins])]
         joined = [_client(host, it, members_of(it, processes), declared[it.id]) for it in joining]
         clients[client.id] = _decide_pause(client, container, members, joined, selection)
         if clients[client.id].pauses:
@@ -126,6 +128,7 @@ def _client(
     is_guess = bool(job) and not (declared or container.is_one_off)
     return client_of(CONTAINER, container.name, members)._replace(
         id=container.id,
+        owner=container.installation.owner,
         setting=container.restart_policy,
         is_up=not container.is_restarting,
         obstacle=_obstacle(host, container),
@@ -148,6 +151,8 @@ def _obstacle(host: Host, container: Container) -> str:
 
 
 def _find(host: Host, entry: Entry) -> Container | None:
+    if entry.owner:
+        return next(iter(podman.inspect(host, [entry.id], podman.of_user(host, entry.owner))), None)
     in_docker = [container for container in read_containers(host) if container.id == entry.id]
     return next(iter(in_docker or podman.inspect(host, [entry.id])), None)
 
@@ -156,14 +161,20 @@ def _find_successor(host: Host, entry: Entry) -> Container | None:
     """Return the container, or else the one that Compose or a service has created in its place."""
     if entry.id and (container := _find(host, entry)):
         return container
+    if entry.owner:
+        return next(iter(podman.inspect(host, [entry.name], podman.of_user(host, entry.owner))), None)
     named = [container for container in read_containers(host) if container.name == entry.name]
     if host.exists(podman.ALIVE) and not any(container.is_running for container in named):
         named = [it for it in podman.inspect(host, [entry.name]) if it.name == entry.name] or named
     return next(iter(named), None)
 
 
+def _is_of_podman(container: Container) -> bool:
+    return container.installation.client == podman.PODMAN.client
+
+
 def _docker(host: Host, container: Container, verb: str, *options: str) -> None:
-    command = (container.installation.client, verb, *options, container.id)
+    command = (*container.installation.command, verb, *options, container.id)
     host.apply(run(command, f"{verb.title()} container {container.name}", timeout=TIMEOUT))
 
 
@@ -172,7 +183,7 @@ def pause(host: Host, entry: Entry) -> None:
     container = _find(host, entry)
     if container and container.is_running:
         _docker(host, container, "stop")
-    if container and container.restart_policy not in STAYS_STOPPED and container.installation != podman.PODMAN:
+    if container and container.restart_policy not in STAYS_STOPPED and not _is_of_podman(container):
         _docker(host, container, "update", "--restart=no")
 
 
@@ -246,7 +257,7 @@ def _is_given_up(container: Container) -> bool:
 
 def _has_process(host: Host, container: Container) -> bool:
     """Until Docker has started, its files are those from before the boot."""
-    return container.installation == podman.PODMAN or container.id in read_cgroup(host, container.pid).text
+    return _is_of_podman(container) or container.id in read_cgroup(host, container.pid).text
 
 
 def find_all(host: Host, entries: Sequence[Entry]) -> dict[Entry, Container]:

@@ -22,6 +22,7 @@ from ...tenants.survey import Survey
 
 MONITORS = programs_of(Role.MONITOR, Role.AGENT)
 CONMON = "conmon"  # Podman has one for each container
+LINGERING = "/var/lib/systemd/linger"  # a boot starts the systemd of these users
 LOOP_SECONDS = 120  # a workload that has restarted by itself within this time may be in a crash loop
 CUDA_NODE = "/dev/nvidia-uvm"
 CGROUP_FIELDS = ("service", "container", "pod", "manager", "login", "user_service", "scope", "is_of_slurm")

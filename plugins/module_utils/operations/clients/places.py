@@ -20,7 +20,7 @@ from ...tenants.origins import LAUNCHERS
 from .commands import LAUNCHER, MODEL_SERVER
 from .containers import members_of, running_containers
 from .jobs import ENDLESS
-from .model import Process
+from .model import LINGERING, Process
 from .mounters import cron_jobs_at_boot
 from .readiness import listens
 from .services import AUTOMATIC, is_one_off, is_started_by_hand, is_transient, owning_services
@@ -28,7 +28,6 @@ from .trees import ENTRYPOINT_TICKS, ContainerTree, LoginTree, Tree
 
 USER_UNIT_DIRS = ("/usr/lib/systemd/user", "/etc/systemd/user")
 SESSIONS = "/run/systemd/sessions"
-LINGERING = "/var/lib/systemd/linger"  # a boot starts the systemd of these users
 # The launchers that run people's commands, and those of batch systems
 COMMAND_SERVICES = re.compile(r"(sshd?|crond?|atd|(serial-)?getty)[@.]")
 BATCH_SERVICES = re.compile(r"(pbs|lsfd|condor)[@.]")

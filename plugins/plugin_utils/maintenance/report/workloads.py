@@ -83,7 +83,8 @@ def _describe_jobs(jobs: Iterable[UserWork]) -> str:
 def _ended_by_reboot(users: UserFacts, gone: Sequence[Client]) -> list[Running]:
     """Return the containers that run until the reboot, and that do not start at boot."""
     ids = {client.id for client in gone}
-    return [container for container in users.containers if not (container.starts_at_boot or container.id in ids)]
+    rootless = {f"{client.id[:12]} of user {client.owner}" for client in gone}
+    return [it for it in users.containers if not (it.starts_at_boot or it.id in ids or it.name in rootless)]
 
 
 def _describe_repeated(containers: Iterable[Running]) -> str:

@@ -331,8 +331,9 @@ bench-holds: $(VENV)/.develop  ## Measure passes over 96, 384 and 1,000 assignme
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.side_by_side holds
 
 .PHONY: bench-additions
-bench-additions: $(VENV)/.develop  ## Measure ten tasks that each add a sysctl or a hold, on a host with few and one with many
+bench-additions: $(VENV)/.develop  ## As root: measure tasks that each add a sysctl or a hold, beside few and many others, and a choice over ssh
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.additions
+	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.choice
 
 .PHONY: bench-tenants
 bench-tenants: $(VENV)/.develop  ## As root: measure reading the tenants of a host with 5,000 processes and 250 pods

@@ -5,11 +5,13 @@
 
 usage: PYTHONPATH=.build python -m tests.bench.additions
 
-The host's code runs from options to result. Exits with 1 if a task runs more programs on the host that has many.
+The host's code runs from options to result. Exits with 1 if a task runs more programs on the host that has many, or
+if unread events slow a bind down.
 """
 
 from __future__ import annotations
 
+import statistics
 import sys
 import tempfile
 import time
@@ -21,6 +23,11 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.options
 from ansible_collections.bettercompute.bcd.plugins.module_utils.converge.policy import unit_policy
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.cached_host import CachedHost
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
+from ansible_collections.bettercompute.bcd.plugins.module_utils.holds.events import (
+    EVENT_FILES,
+    event_path,
+    failed_event,
+)
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes import holds as hold_passes
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units import registry
 from tests.bench import holds
@@ -31,6 +38,7 @@ from tests.unit.fakes.jail import in_jail
 
 TASKS = 10
 FEW, MANY = 2, 100
+BINDS, UNREAD = 30, 5000
 
 
 def add_sysctls(host, numbers):
@@ -60,9 +68,32 @@ def cost_of_a_task(add, present):
     return 1000 * (time.process_time() - started) / TASKS, host.work.programs / TASKS
 
 
+def cost_of_a_bind(unread):
+    """Return the median milliseconds of a bind after jobs that have left this many unread events."""
+    host = BenchHost(["H100-80GB"] * holds.GPUS)
+    for number in range(unread):
+        event = failed_event(f"old_{number}", 0, "overlap", "It needs 1 whole GPU.")._replace(sequence=number)
+        host.put(event_path(event.id), EVENT_FILES.render(event))
+    seconds = []
+    for number in range(BINDS):
+        job = {"allocation_id": f"job_{number}", "binding": "BINDING_HOLD", "devices": [{"count": 1}]}
+        for state in ("present", "absent"):
+            cached = CachedHost(host)
+            started = time.process_time()
+            options = HoldsOptions(assignments=[job], state=state)
+            result = hold_passes.report(hold_passes.converge_holds(options, cached, StateFiles(cached)))
+            seconds.append(time.process_time() - started)
+        assert result["released"] == [job["allocation_id"]]
+    return 1000 * statistics.median(seconds[::2])
+
+
 def main():
     holds.warm()
     add_sysctls(hold_host(), range(1))  # the jail has nothing to import from
+    warm = CachedHost(hold_host())
+    job = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"count": 1}]}
+    for state in ("present", "absent"):
+        hold_passes.converge_holds(HoldsOptions(assignments=[job], state=state), warm, StateFiles(warm))
     figures = []
     for name, add in (("sysctl", add_sysctls), ("hold", add_holds)):
         costs = {}
@@ -71,6 +102,12 @@ def main():
                 costs[present] = in_jail(Path(tree), cost_of_a_task, add, present)
             figures.append(Figure(f"a task that adds a {name} to {present}, ms of CPU time", costs[present][0]))
         figures.append(Figure(f"its further programs with {MANY}", costs[MANY][1] - costs[FEW][1], at_most=0))
+    binds = {}
+    for unread in (0, UNREAD):
+        with tempfile.TemporaryDirectory(prefix="bcd-bench-") as tree:
+            binds[unread] = in_jail(Path(tree), cost_of_a_bind, unread)
+    figures.append(Figure("a bind with count, ms of CPU time", binds[0]))
+    figures.append(Figure(f"the same after {UNREAD} unread events, × that", binds[UNREAD] / binds[0], at_most=1.2))
     report(figures)
     return int(any(figure.is_missed for figure in figures))
 

@@ -71,13 +71,17 @@ HOLD = {"allocation_id": "job_1", "binding": "BINDING_HOLD", "devices": [{"id": 
 
 
 def measure(rounds):
-    """Yield the figures. The runs happen in new namespaces, which end with everything in them."""
+    return measure_in_namespaces(__name__, str(rounds))
+
+
+def measure_in_namespaces(module, *arguments):
+    """Yield the figures that the module prints. It runs in new namespaces, which end with everything in them."""
     progress("Setting up a Debian host with sshd")
     install.system_packages("openssh-client", "iproute2")
     root = install.debian_root("bench-host", "bookworm", ["openssh-server", "sudo", "python3"])
     with tempfile.TemporaryDirectory(prefix="bcd-bench-") as scratch:
         unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        inside = [sys.executable, "-m", __name__, str(root), scratch, str(rounds)]
+        inside = [sys.executable, "-m", module, str(root), scratch, *arguments]
         with subprocess.Popen([*unshare, *inside], stdout=subprocess.PIPE) as runs:
             for line in runs.stdout:
                 yield Figure(*json.loads(line))
@@ -126,10 +130,9 @@ def _loopback_bytes():
     return int(line.split()[1])
 
 
-def _measure_inside(root, scratch, rounds):
+def start_host(root, scratch, **variables):
+    """Start the host, and return Ansible's settings for it."""
     subprocess.run(["sh", "-ec", START_HOST, "sh", root, scratch], check=True, stdout=sys.stderr)
-    subprocess.run(["sh", "-ec", ADD_GPU, "sh", PROGRAMS, scratch, DEVICES], check=True, stdout=sys.stderr)
-    values = _current_sysctls()
     host = {
         "ansible_host": "127.0.0.1",
         "ansible_user": "bench",
@@ -137,9 +140,22 @@ def _measure_inside(root, scratch, rounds):
         "ansible_ssh_private_key_file": str(scratch / "key"),
         "ansible_ssh_extra_args": "-o UserKnownHostsFile=/dev/null",
         "ansible_python_interpreter": "/usr/bin/python3",
-        "bcd_converge_units": {"sysctl": values},
+        **variables,
     }
     (scratch / "inventory.json").write_text(json.dumps({"all": {"hosts": {"host": host}}}))
+    return {
+        "ANSIBLE_COLLECTIONS_PATH": str(TOP / ".build"),
+        "ANSIBLE_INVENTORY": str(scratch / "inventory.json"),
+        "ANSIBLE_PIPELINING": "true",
+        "ANSIBLE_HOST_KEY_CHECKING": "false",
+        "ANSIBLE_SSH_CONTROL_PATH_DIR": str(scratch / "ssh"),
+    }
+
+
+def _measure_inside(root, scratch, rounds):
+    values = _current_sysctls()
+    settings = start_host(root, scratch, bcd_converge_units={"sysctl": values})
+    subprocess.run(["sh", "-ec", ADD_GPU, "sh", PROGRAMS, scratch, DEVICES], check=True, stdout=sys.stderr)
     one_key = {"name": "{{ item.key }}", "value": "{{ item.value }}", "reload": False}
     loop = {"ansible.posix.sysctl": one_key, "loop": "{{ bcd_converge_units.sysctl | dict2items }}"}
     ping = write_play(scratch / "ping.yml", [{"ansible.builtin.ping": {}}])
@@ -163,13 +179,7 @@ def _measure_inside(root, scratch, rounds):
     }
     [peers] = PEERS.glob("lib/python*/site-packages")
     released = {"ANSIBLE_COLLECTIONS_PATH": f"{install_release(scratch / 'release')}:{peers}"}
-    settings = {
-        "ANSIBLE_COLLECTIONS_PATH": f"{TOP / '.build'}:{peers}",
-        "ANSIBLE_INVENTORY": str(scratch / "inventory.json"),
-        "ANSIBLE_PIPELINING": "true",
-        "ANSIBLE_HOST_KEY_CHECKING": "false",
-        "ANSIBLE_SSH_CONTROL_PATH_DIR": str(scratch / "ssh"),
-    }
+    settings["ANSIBLE_COLLECTIONS_PATH"] += f":{peers}"
 
     def run(case, is_warm_up):
         name, _comma, variant = case.partition(", ")

@@ -205,7 +205,7 @@ def _run_pass(options: HoldsOptions, policy: Policy, host: Host, records: StateF
 def release_for_unit(allocations: Sequence[str], host: Host, records: StateFiles) -> Outcome:
     """Release these holds ahead of a unit, and bind none."""
     leaving = [{"allocation_id": name} for name in allocations]
-    options = HoldsOptions(assignments=leaving, state="absent", writer=INVENTORY, fail_on="never")
+    options = HoldsOptions(assignments=leaving, state="absent", writer="inventory", fail_on="never")
     return converge_holds(options, host, records).outcome
 
 

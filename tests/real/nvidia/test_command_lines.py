@@ -15,6 +15,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.fabric im
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.nvlink import Links, read_links
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi import client as smi_probe
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout import plan as mig_layout
+from tests.gpu.model import Process
 from tests.real.nvidia.hosts import RealSmiHost
 from tests.unit.fakes.promises import converge_unit
 from tests.unit.gpu.test_gpu_hosts import A100, H100, MIG, MPS, SETTINGS, SHARING, converge, facts
@@ -74,6 +75,10 @@ def use_every_feature(branch, monkeypatch):
 
     machine.cards[0].nvlinks, machine.cards[1].nvlinks = "101", "00"
     assert list(read_links(host).values()) == [Links((0, 2), (1,)), Links()]
+
+    machine.cards[1].processes.append(Process(4242, "python3", memory_mib=20480))
+    assert smi_probe.used_memory(host) == {(machine.cards[1].uuid, 4242): 20480}
+    machine.cards[1].processes.clear()
 
     converge(SETTINGS, host, {"powerLimitWatts": 300})
     assert [part.settings for part in SETTINGS.gather(host, None).parts] == [{"powerLimitWatts": 300}, {"ecc": True}]

@@ -80,7 +80,7 @@ def _describe_gpu(machine, card):
     yield "blocked", mode_error, reset_error
     if card.processes:
         (process,) = card.processes  # the mock lists one for each GPU
-        yield "process", process.pid, process.name
+        yield "process", process.pid, process.memory_mib, process.name
 
 
 def _describe_mig(machine, card):

@@ -67,7 +67,8 @@ static nvmlReturn_t list_compute_processes(nvmlDevice_t device, unsigned *count,
     NEEDS_GPU(gpu);
     *count = gpu->pid != 0;
     if (gpu->pid && processes)
-        *processes = (nvmlProcessInfo_t){.pid = gpu->pid, .gpuInstanceId = -1, .computeInstanceId = -1};
+        *processes = (nvmlProcessInfo_t){
+            .pid = gpu->pid, .usedGpuMemory = gpu->process_mib << 20, .gpuInstanceId = -1, .computeInstanceId = -1};
     return NVML_SUCCESS;
 }
 

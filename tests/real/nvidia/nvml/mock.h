@@ -64,6 +64,7 @@ struct Gpu {
     nvmlReturn_t mig_mode_error, reset_error; // while a client keeps the GPU open
     unsigned pid; // of its one compute process, or 0
     char process_name[64];
+    unsigned long long process_mib;
     char nvlinks[32]; // a digit for each link: 1 if it is active
     unsigned profile_count;
     Profile profiles[MAX_PROFILES];

@@ -67,7 +67,7 @@ static bool read_line(const char *line) {
                   &gpu->remap_failed, &gpu->slowdown, &gpu->lanes) == 6 ||
            sscanf(line, "lost %u %u", &gpu->handle_error, &gpu->query_error) == 2 ||
            sscanf(line, "blocked %u %u", &gpu->mig_mode_error, &gpu->reset_error) == 2 ||
-           sscanf(line, "process %u %63s", &gpu->pid, gpu->process_name) == 2;
+           sscanf(line, "process %u %llu %63s", &gpu->pid, &gpu->process_mib, gpu->process_name) == 3;
 }
 
 static FILE *open_variable(const char *name, const char *mode) {

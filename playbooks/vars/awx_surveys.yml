@@ -45,7 +45,7 @@ bcd_awx_question_drain:
 
 bcd_awx_question_with_holds:
   question_name: Reboot hosts with holds
-  question_description: "true also reboots hosts with held devices, which interrupts their workloads"
+  question_description: "true also reboots hosts with holds that bcd does not keep, which interrupts their workloads"
   variable: bcd_reboot_with_holds
   type: multiplechoice
   required: false

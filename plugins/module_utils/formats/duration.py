@@ -33,7 +33,11 @@ def parse_seconds(value: Any, name: str, lowest: int = 0) -> int:
     return int(seconds)
 
 
-def describe_seconds(seconds: int) -> str:
-    """Return a duration in its largest unit of which it has two, rounded up: "90s", "10m" or "3d"."""
-    unit = next((unit for unit in reversed(SECONDS) if seconds >= 2 * SECONDS[unit]), "s")
-    return f"{-(-seconds // SECONDS[unit])}{unit}"
+def format_duration(seconds: float) -> str:
+    """Format a duration: "12 s", "2 min 5 s", "1 h 2 min"."""
+    whole = max(0, int(seconds))
+    if whole < 120:
+        return f"{whole} s"
+    if whole < 3600:
+        return f"{whole // 60} min {whole % 60} s"
+    return f"{whole // 3600} h {whole % 3600 // 60} min"

@@ -34,7 +34,7 @@ from .keep import PlanContext, expiry_of, finish_bind, plan_name, plan_slice, re
 from .kubernetes_releases import awaiting_bind
 from .offers import HOW_TO_NAME, describe_offers, has_unknown_form
 from .passthrough import passthrough_owners
-from .planned import first_planned, is_missing_instance, split_awaited, split_devices
+from .planned import first_planned, is_missing_instance, split_awaited, split_devices, waiting_for
 from .record import HOLD_FILES, record_path
 from .state import BINDING, RELEASES, Awaited, Held, Outage, State
 
@@ -238,7 +238,7 @@ class Binder:
     def _wait_for_unit(self, wanted: Assignment, unit: str) -> None:
         """Claim the hold's devices on known GPUs, and raise NotReady."""
         self._firm_claims().add(wanted.allocation, [device for device in wanted.devices if parent_gpu(device.id)])
-        raise NotReady(f"{wanted.allocation}: It waits for {unit}. Converge again once that unit can finish.")
+        raise waiting_for(unit, wanted.allocation)
 
     def _postpone(self, wanted: Assignment, unit: str) -> None:
         """Claim the hold's devices on known GPUs, and raise NotKnownYet."""

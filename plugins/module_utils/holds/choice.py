@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 
 from ..engine.unit_names import GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
-from ..errors import NotKnownYet, NotReady
+from ..errors import NotKnownYet
 from ..formats.text import join_first
 from ..health.assessment import affects
 from ..health.description import describe
@@ -21,7 +21,7 @@ from .assignment import DEFAULT_SLOT_COUNT, KUBERNETES, SLOT, Assignment, Device
 from .conflicts import Claims, Failure
 from .idle import advise_on_idle
 from .offers import by_specificity, changing_gpus, describe_offers, describe_request, serves
-from .planned import first_planned
+from .planned import first_planned, waiting_for
 from .state import Offer, State
 
 MAX_OBSTACLES = 8  # in one message
@@ -71,7 +71,7 @@ def _candidates(wanted: Assignment, section: Section, observed: State) -> Iterat
 
 
 def _obstacle(offer: Offer, wanted: Assignment, observed: State, claims: Claims, *, is_own: bool) -> Failure | None:
-    """The work on an edited hold's own device, or on a GPU with held slots, is taken to belong there."""
+    """Return why the device is not free. Work on an edited hold's own device, or beside held slots, belongs there."""
     ignored = {tenancy.Kind.PLUGIN} if wanted.binding == KUBERNETES else set()
     if is_own or (offer.device_class == SLOT and claims.has_slots(offer.gpu)):
         ignored |= LOCAL_WORK | ({tenancy.Kind.POD} if wanted.binding == KUBERNETES else set())
@@ -143,7 +143,7 @@ def _await_units(
     awaits_layout = may_serve or not (observed.awaited.vacated | observed.awaited.partitioned) <= layouts.keys()
     if awaits_layout or (wants_whole and observed.awaited.returning):
         unit = MIG_LAYOUT if awaits_layout else VFIO
-        raise NotReady(f"{wanted.allocation}: It waits for {unit}. Converge again once that unit can finish.")
+        raise waiting_for(unit, wanted.allocation)
 
 
 def _layouts_serve(wanted: Assignment, section: Section, observed: State, free: Sequence[Offer]) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from ..engine.predicted_host import is_known
-from ..formats.duration import describe_seconds
+from ..formats.duration import format_duration
 from ..tenants.model import overlaps_any
 from .assignment import HOLD, Section
 from .state import Held, State
@@ -40,9 +40,9 @@ def advise_on_task(held: Held, time: int, boot_id: str) -> str:
     name = held.allocation
     if held.expiry:
         left = held.expiry.seconds_left(time, boot_id)
-        return f"{name} is idle, and gives way in {describe_seconds(left)} unless its workload runs." if left else ""
+        return f"{name} is idle, and gives way in {format_duration(left)} unless its workload runs." if left else ""
     task = f'bettercompute.bcd.cdi_holds: {{assignments: [{{allocation_id: "{name}"}}], state: absent}}'
-    return f"{name} is idle. To release it, run this task: {task}"
+    return f"{name} is idle. To release it, run this task on this host: {task}"
 
 
 def advise_on_idle(devices: Collection[str], section: Section, observed: State) -> str:

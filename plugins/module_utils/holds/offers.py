@@ -99,8 +99,11 @@ def _still_serve(devices: Sequence[Device], wanted: Assignment, observed: State)
     offers = {offer.id: offer for offer in observed.offers}
     if any(parent_gpu(device.id) == offer.gpu for offer in offers.values() if offer.error for device in chosen):
         return True
-    left = list(_as_offers(chosen, offers))
-    for request in by_specificity(wanted.requests):
+    return _serve_all(list(_as_offers(chosen, offers)), wanted.requests)
+
+
+def _serve_all(left: list[Offer], requests: Iterable[Request]) -> bool:
+    for request in by_specificity(requests):
         serving = [offer for offer in left if serves(offer, request)][: request.number]
         if len(serving) < request.number:
             return False

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from ..engine.unit_names import CONTAINER_TOOLKIT, GPU_SHARING, HUGEPAGES, MIG_LAYOUT, NVIDIA_DRIVER, VFIO
-from ..errors import BcdError, NotKnownYet
+from ..errors import BcdError, NotKnownYet, NotReady
 from ..nvidia.gpu import GPU, MIG, Card, Gpu, is_gpu, parent_gpu
 from .assignment import MIG_ID, Device
 
@@ -54,6 +54,11 @@ def first_planned(observed: State, *units: str) -> str:
     """Return the first of these units that has a planned change, or ""."""
     planned = {change.unit for change in observed.planned}
     return next((unit for unit in units if unit in planned), "")
+
+
+def waiting_for(unit: str, allocation: str) -> NotReady:
+    """Return the error of a new hold whose unit has not finished."""
+    return NotReady(f"{allocation}: It waits for {unit}. Converge again once that unit can finish.")
 
 
 def split_devices(devices: Sequence[Device], cards: Mapping[str, Card], observed: State) -> tuple[list[Device], str]:

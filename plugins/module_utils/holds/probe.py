@@ -85,10 +85,7 @@ def probe(host: Host, section: Section, history: History) -> State:
         observed = observed._replace(planned=tuple(change for change in section.planned if not change.waits))
     if root:
         observed = _with_root_state(host, observed)._replace(events=read_events(host) if section.reads_journal else ())
-    if any(entry.requests or has_unknown_form(entry, section) for entry in section.assignments):
-        observed = observed._replace(offers=deferred(read_offers, host))
-    if root:
-        observed = _with_users(host, observed, _listed_again(section, observed), ())
+    observed = _with_offers(host, observed, section)
     section = settled(section, observed)
     wanted = with_rejected_holds(section, observed.held).assignments
     edited = edited_holds(section, observed.held)
@@ -127,6 +124,13 @@ def with_env_access(host: Host, observed: State, wanted: Sequence[Assignment] = 
     if not private and not any(entry.env for entry in wanted):
         return observed
     return observed._replace(env_access=deferred(read_env_access, host, private))
+
+
+def _with_offers(host: Host, observed: State, section: Section) -> State:
+    """Add what decides whether a hold with `count` keeps its devices."""
+    if any(entry.requests or has_unknown_form(entry, section) for entry in section.assignments):
+        observed = observed._replace(offers=deferred(read_offers, host))
+    return _with_users(host, observed, _listed_again(section, observed), ()) if observed.root else observed
 
 
 def _listed_again(section: Section, observed: State) -> list[str]:

@@ -61,7 +61,7 @@ class Users:
         return describe(process for process in self._processes if self._computes_on(process, held))
 
     def _computes_on(self, process: Tenant, held: Held) -> bool:
-        """Only its variable tells on which slot a process computes."""
+        """Return whether the process computes on the hold's devices. Only its variable tells on which slot."""
         if process.has_any(device.id for device in held.devices if not is_slot(device.id)):
             return True
         if not process.has_any(device.id for device in held.devices):

@@ -12,6 +12,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
+from ...module_utils.formats.duration import format_duration
 from ...module_utils.formats.text import join_first
 from .text import display_width, sanitize, truncate
 
@@ -125,13 +126,3 @@ class Progress:
         if beside:
             text += f" ({', '.join(beside)})"
         return text
-
-
-def format_duration(seconds: float) -> str:
-    """Format a duration: "12 s", "2 min 5 s", "1 h 2 min"."""
-    whole = max(0, int(seconds))
-    if whole < 120:
-        return f"{whole} s"
-    if whole < 3600:
-        return f"{whole // 60} min {whole % 60} s"
-    return f"{whole // 3600} h {whole % 3600 // 60} min"

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import errno
+
 import pytest
 import yaml
 
@@ -43,7 +45,7 @@ def fill(host):
 @pytest.mark.parametrize("run", [task, helper, inventory])
 def test_the_oldest_expired_hold_gives_way_and_stays_away(host, run):
     fill(host)
-    assert "old is idle, and gives way in 9m" in run(wanting("next"))["msg"]
+    assert "old is idle, and gives way in 9 min" in run(wanting("next"))["msg"]
     inventory()
     host.unix += 600
     assert not agent(host)["changed"]
@@ -125,7 +127,7 @@ def test_its_own_task_starts_the_wait_again_and_no_other_run_does(host):
     assert not task(job)["changed"]
     host.unix += 500
     agent(host)
-    assert "gives way in 100s" in task(wanting("next", {"id": "0"}))["msg"]
+    assert "gives way in 100 s" in task(wanting("next", {"id": "0"}))["msg"]
     host.unix += 500
     assert task(job)["changed"]
     assert task(wanting("next", {"id": "0"}))["released"] == []
@@ -159,7 +161,7 @@ def test_the_refusal_and_the_doctor_print_the_task_that_releases_an_idle_reserva
     host.unix += 10**6
     advice = task(wanting("next"))["msg"].partition("\n")[2]
     assert probe_holds(host).idle == (advice,)
-    printed = yaml.safe_load(advice.partition("lab is idle. To release it, run this task: ")[2])
+    printed = yaml.safe_load(advice.partition("lab is idle. To release it, run this task on this host: ")[2])
     assert run_task("cdi_holds", **printed["bettercompute.bcd.cdi_holds"])["released"] == ["lab"]
 
 
@@ -207,3 +209,16 @@ def test_a_hold_that_gives_way_to_a_unit_lets_no_waiting_hold_in(host):
     assert release_expired(host, StateFiles(host), None).changed
     assert devices(host) == {}
     assert agent(host)["bound"] == ["llm"]
+
+
+def test_a_release_for_a_unit_that_fails_is_not_reported_as_done(host, monkeypatch):
+    task(wanting("old", expires=60))
+    host.unix += 61
+
+    def refuse(path):
+        raise OSError(errno.EROFS, "Read-only file system", path)
+
+    monkeypatch.setattr(host, "remove", refuse)
+    outcome = release_expired(host, StateFiles(host), None)
+    assert "Read-only file system" in outcome.failure.message
+    assert outcome.notes == ()

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as some
 
-from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.progress import Progress, format_duration
+from ansible_collections.bettercompute.bcd.plugins.module_utils.formats.duration import format_duration
+from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.progress import Progress
 from ansible_collections.bettercompute.bcd.plugins.plugin_utils.terminal.text import display_width
 
 SLOW = 30.0

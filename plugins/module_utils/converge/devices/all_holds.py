@@ -43,7 +43,7 @@ from .. import guard, summary
 from ..accepted_input import SaveWhenAccepted, confirm, is_refused, remember, with_generation
 from ..node_spec.agreement import agreed_devices, agreed_generation, agreed_node
 from ..node_spec.gate import apply_gate
-from ..node_spec.journal import Signing, count_dropped, of_holds, trim, visible_events
+from ..node_spec.journal import Signing, count_dropped, of_holds, only_waiting, trim, visible_events
 from ..options import HoldsOptions, Origin
 from ..policy import Policy, check_names, holds_policy
 from ..result import failed_outcome, render
@@ -242,14 +242,13 @@ def _reconcile(
         if not is_refused(outcome):
             _sign_events(signing, options, host, records)
         if conditions and options.assignments is not None:
-            has_pods = any(entry.get("binding") == KUBERNETES for entry in merged.options.assignments or ())
             observed = outcome._replace(failure=outcome.failure or whole.failure, pending=whole.pending)
-            warnings += conditions.observe_holds(observed, has_pods)
+            warnings += conditions.observe_holds(observed, _has_pods(merged.options))
         events, note = (own_events.finish(), "") if own_events else _trimmed_events(rounds.first, host)
         if note and is_reader:
             outcome = outcome._replace(notes=(*outcome.notes, Advice(note)))
     elif own_events and rounds.first:
-        events = tuple(event for event in rounds.first.events if not (event.error or event.acknowledged))
+        events = only_waiting(rounds.first.events)
     if not is_reader:
         events = _of_input(events, merged, rounds.first)
     return HoldsRun(
@@ -265,6 +264,10 @@ def _reconcile(
         warnings=tuple(dict.fromkeys(warnings)),
         chosen=_chosen_devices(options, rounds.last),
     )
+
+
+def _has_pods(options: HoldsOptions) -> bool:
+    return any(entry.get("binding") == KUBERNETES for entry in options.assignments or ())
 
 
 def _reads_journal(options: HoldsOptions) -> bool:

@@ -165,7 +165,7 @@ def _read_entries(asked: Asked, held: Mapping[str, Held]) -> Entries:
 
 
 def _without_expired(entries: Entries, held: Collection[str]) -> Entries:
-    """An assignment with `expires` lasts only as long as its hold."""
+    """Return the entries without each assignment with `expires` whose hold is gone."""
     return {
         name: entry
         for name, entry in entries.items()

@@ -31,9 +31,11 @@ def release_expired(host: Host, records: StateFiles, gpus: Collection[str] | Non
     names = _idle_among(host, read_expired(host), gpus)
     if not names:
         return None
-    outcome = release_for_unit(names, host, records).superseded()
-    notes = tuple(Advice(GIVES_WAY.format(name)) for name in names)
-    return outcome._replace(notes=notes, step_notes=notes, warnings=(), diff=())  # the diff has the env files
+    outcome = release_for_unit(names, host, records)
+    left = {held.allocation for held in _plain_holds(host)}
+    notes = tuple(Advice(GIVES_WAY.format(name)) for name in names if name not in left)
+    work = outcome.superseded()._replace(notes=notes, step_notes=notes, warnings=(), diff=())  # it has env files
+    return work if left.isdisjoint(names) else work._replace(state=outcome.state, failure=outcome.failure)
 
 
 def advise_on_tasks_holds(host: Host, records: StateFiles, gpus: Collection[str] | None = None) -> list[str]:

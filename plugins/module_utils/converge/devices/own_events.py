@@ -15,7 +15,7 @@ from ...errors import BcdError
 from ...holds.assignment import ALLOCATION, Section
 from ...holds.events import EVENTS, failed_event_id, hold_event_ids, read_events
 from ...holds.state import Event, Held, Release, State
-from ..node_spec.journal import trim, visible_events
+from ..node_spec.journal import only_waiting, trim, visible_events
 
 TRIM_EVERY = 1000  # events, because trimming reads the whole journal
 
@@ -46,7 +46,7 @@ class OwnEvents(Hook):
         return observed._replace(events=read_events(self._host, self._ids), counted=self._read_count())
 
     def _read_count(self) -> int:
-        """A damaged count must not keep a hold from being released. The doctor reports it."""
+        """Return the count, or 0 for a damaged one, which must not block a release. The doctor reports it."""
         with suppress(BcdError):
             return FILE.read(self._host) or 0
         return 0
@@ -78,4 +78,4 @@ class OwnEvents(Hook):
         """Limit the journal if that is due, and return the waiting events among those of this pass."""
         if self._is_trim_due:
             trim(self._host, visible_events(self._host))
-        return tuple(event for event in read_events(self._host, self._ids) if not (event.error or event.acknowledged))
+        return only_waiting(read_events(self._host, self._ids))

@@ -170,7 +170,12 @@ def first_page(result: Mapping[str, Any]) -> dict[str, Any]:
 
 def waiting_events(host: Host) -> tuple[Event, ...]:
     """Return the readable events that wait to be acknowledged."""
-    return tuple(event for event in read_events(host) if not event.error and not event.acknowledged)
+    return only_waiting(read_events(host))
+
+
+def only_waiting(events: Iterable[Event]) -> tuple[Event, ...]:
+    """Return those of the events that are readable and not acknowledged."""
+    return tuple(event for event in events if not event.error and not event.acknowledged)
 
 
 def visible_events(host: Host) -> tuple[Event, ...]:

@@ -12,7 +12,7 @@ from ...engine.host import Host
 from ...engine.lock import host_lock
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, StepFailed
-from ...formats.duration import describe_seconds
+from ...formats.duration import format_duration
 from ...holds.maintenance import missing_devices
 from ...holds.probe import read_held
 from ...holds.restore import restore_holds
@@ -44,7 +44,7 @@ def waiting_holds(host: Host) -> list[Work]:
     jobs = []
     for name, held in read_held(host).items():
         if held.expiry and (left := held.expiry.seconds_left(host.time(), host.boot_id())):
-            evidence = f"hold {name} expires in {describe_seconds(left)}"
+            evidence = f"hold {name} expires in {format_duration(left)}"
             jobs.append(Work(f"{HOLD} {name}", (), True, AWAITS_WORKLOAD, job=f"{HOLD} {name}", evidence=evidence))
     return jobs
 

@@ -75,17 +75,22 @@ class _Usage:
         }
 
     def _labels(self, gpu: Facts, owners: list[Facts], *, is_divided: bool) -> list[str]:
-        """A container stands for its processes."""
+        """Return the owners in words."""
         if is_divided and not owners:
             return ["no MIG device" if gpu["mig_mode"] == "enabled" else "shared"]
         clients = [holder for holder in gpu["holders"] or () if not is_service_program(holder["program"])]
         if clients and not owners_of(gpu):
             return [*labels(gpu, owners), *(f"opened by {it['pid']} ({it['program']})" for it in clients)]
+        covered = self._covered(owners)
+        return [text for text in labels(gpu, owners) if text not in covered]
+
+    def _covered(self, owners: list[Facts]) -> set[str]:
+        """Return the labels of the processes for which a container among the owners stands."""
+        if not any(owner["kind"] == Kind.GPU_CONTAINER.value for owner in owners):
+            return set()
         containers = {tenant.container for tenant in self._tenants if tenant.kind is Kind.GPU_CONTAINER} - {""}
         inside = {it.name for it in self._tenants if it.kind is Kind.PROCESS and it.container in containers}
-        has_container = any(owner["kind"] == Kind.GPU_CONTAINER.value for owner in owners)
-        covered = {label(it) for it in owners if it["kind"] == Kind.PROCESS.value and it["name"] in inside}
-        return [text for text in labels(gpu, owners) if not (has_container and text in covered)]
+        return {label(it) for it in owners if it["kind"] == Kind.PROCESS.value and it["name"] in inside}
 
     def _pids(self, atom: str, holds: Sequence[Held]) -> list[int]:
         """Return the processes that compute on the device, or else the first of each container that has it."""
@@ -102,7 +107,7 @@ class _Usage:
         return is_known(use) and not use
 
     def _account(self, pid: int) -> str:
-        """A login's or a rootless container's is that of the person, whichever ID the process has."""
+        """Return a process's account. In a login or a rootless container that is the person's, whatever its UID."""
         with suppress(BcdError):
             uid = read_cgroup(self._host, pid).user or next(iter(read_identity(self._host, pid).uids), "")
             return uid and ContainerNames(self._host).account(uid)
@@ -131,7 +136,7 @@ class _Usage:
 
     @cached_property
     def _first_pids(self) -> Mapping[str, int]:
-        """By the short ID of each container with a GPU."""
+        """The first process of each container with a GPU, by its short ID."""
         with suppress(BcdError):
             return {
                 read_cgroup(self._host, it.pids[0]).container: int(it.pids[0]) for it in find_containers(self._host)

@@ -117,8 +117,14 @@ def _plan_resume(builder: PlanBuilder, settings: Settings, observed: State, node
     elif node.purposes:
         # Only "resume" ends DOWN, but it would also cancel an administrator's scontrol reboot.
         is_down = "DOWN" in node.state
-        state = ("IDLE",) if is_down else tuple(flag for flag in node.state if flag != "DRAIN")
-        changes = ("state=resume" if is_down else "state=undrain", f"reason={RESUMED_REASON}")
+        state = (
+            ("IDLE", *{"DEGRADED"}.intersection(node.state))
+            if is_down
+            else tuple(flag for flag in node.state if flag != "DRAIN")
+        )
+        # From 26.11 on, it also returns a GPU that someone has drained, and only those releases have that flag.
+        resume = "state=resume_keep_tres" if "DEGRADED" in node.state else "state=resume"
+        changes = (resume if is_down else "state=undrain", f"reason={RESUMED_REASON}")
         builder.add(
             _update(observed, node._replace(state=state, reason=""), f"Resume Slurm node {node.name}", *changes)
         )

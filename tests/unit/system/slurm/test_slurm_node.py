@@ -176,6 +176,13 @@ def test_an_administrators_reboot_request_stays(host):
     assert "scontrol update nodename=gpu-01 state=undrain" in " ".join(host.calls)
 
 
+@pytest.mark.parametrize(("flags", "state"), [("", "resume"), ("+DEGRADED", "resume_keep_tres")])
+def test_a_gpu_that_an_administrator_has_drained_stays_so(host, flags, state):
+    override(host, "node", Answer(0, f"NodeName=gpu-01\n   State=DOWN+DRAIN{flags}\n   Reason=bcd: maintenance\n"))
+    run("resumed")
+    assert f"scontrol update nodename=gpu-01 state={state} " in " ".join(host.calls)
+
+
 def test_reasons_as_slurm_prints_them():
     def node(reason):
         return parse_node(f"NodeName=a\n   State=DOWN+DRAIN\n   Reason={reason}\n   Comment=x\n")

@@ -143,6 +143,15 @@ test-matrix: venv  ## As root: run every version, distribution and variant, or o
 	@$(MAKE) --no-print-directory --keep-going $(call timed,$(addprefix matrix-,$(SUBJECTS)))
 
 # The scenario reads its variables from the environment, where make also puts those of its command line.
+.PHONY: check-gpu
+check-gpu: $(VENV)/.quick  ## As root: check bcd on this machine's GPUs, and change nothing
+	@PYTHONPATH=$(BUILD) $(RUN) tests.hardware.read_only
+
+.PHONY: check-kernels
+check-kernels: $(VENV)/.quick  ## Run the CUDA test's kernels on this machine's first GPU, and record that
+	@PYTHONPATH=$(BUILD) $(RUN) tests.hardware.kernels > $(BUILD)/kernels.json
+	@mv $(BUILD)/kernels.json tests/captures/real_cuda_test.json
+
 .PHONY: test-hardware
 test-hardware: venv  ## Change and reboot a spare GPU host: BCD_HARDWARE_HOST=NAME BCD_HARDWARE_CONFIRM=NAME
 	@PATH="$(CURDIR)/$(VENV)/bin:$$PATH" molecule test --scenario-name hardware --destroy never

@@ -14,6 +14,7 @@ MAX_DEPTH = 64  # levels of mappings and lists
 MAX_VALUES = 1_000_000  # keys and values of one document
 MAX_DIGITS = 40  # of one number: converting a number takes quadratic time, and Python refuses thousands of digits
 NUMBER_BOUND = 10**MAX_DIGITS
+STRESS_LEVEL = 2  # from this level on, DCGM's diagnostic loads the GPUs
 VERIFY_RANGES = {
     "expected_gpus": (0, 1024),
     "expected_rdma_ports": (0, 1024),

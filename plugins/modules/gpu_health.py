@@ -14,8 +14,9 @@ description:
   - Each finding has a verdict, which is V(ignore), V(reset), V(reboot) or V(replace). A GPU is sick if it has a finding
     with another verdict than V(ignore). Override verdicts with the option C(health) of
     M(bettercompute.bcd.host_config).
-  - Findings are saved on the host. From the first run on, passes and the agent repeat the check. Saving findings does
-    not count as a change.
+  - Findings are saved on the host. From the first run on, passes repeat the check, as the agent always does. Saving
+    findings does not count as a change.
+  - Also reports the failed tests of M(bettercompute.bcd.gpu_verify), and repeats the CUDA test of a repaired GPU.
   - Cordons or uncordons the host if its configuration asks for that. A worker that may list Nodes also labels its
     cordoned Node C(bcd.bettercompute/health-cordon), by which the others count it.
   - Requires root or the helper.
@@ -111,7 +112,7 @@ findings:
       description: The number of such lines in the kernel log, or 1.
       type: int
     source:
-      description: V(kernel-log), V(nvidia-smi) or V(rdma).
+      description: V(kernel-log), V(nvidia-smi), V(rdma), V(test) or V(history).
       type: str
 events:
   description:
@@ -123,7 +124,7 @@ events:
 conditions:
   description:
     - The condition V(GpuUnhealthy) while a GPU is sick. Its reason is V(ResetRequired), V(RebootRequired) or
-      V(ReplacementRequired).
+      V(ReplacementRequired). If only the driver or the fabric is at fault, it is V(CannotCompute).
   returned: when the check ran
   type: list
   elements: dict

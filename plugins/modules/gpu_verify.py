@@ -9,8 +9,11 @@ module: gpu_verify
 short_description: Verify that a host's NVIDIA GPUs work
 version_added: 1.0.0
 description:
-  - Tests each free GPU and MIG device in a child process, which initializes CUDA through the driver's C(libcuda.so.1),
-    allocates 4 MiB, writes to it and reads it back. No CUDA toolkit is needed.
+  - Tests each free GPU and MIG device in a child process, all GPUs at once. It writes and checks all free memory, and
+    has every multiprocessor do the same arithmetic. It needs the driver's C(libcuda.so.1), and no CUDA toolkit.
+  - Beside a display or an idle container, it leaves most of the memory alone.
+  - Adds the results to the record of M(bettercompute.bcd.gpu_health), so a GPU that fails gets no new hold until it
+    passes. Fails for the other findings in that record too.
   - Compares the GPU counts of the PCI bus, C(nvidia-smi), CUDA and O(expected_gpus). Checks the NVLink fabric, its
     links and NVIDIA's CDI spec, and optionally runs C(dcgmi diag).
   - On a host with RDMA, checks its ports, the locked-memory limit of containerd, dockerd and slurmd, and ACS between
@@ -19,8 +22,8 @@ description:
     A Kubernetes hold does not count while bcd has cordoned the Node.
   - Requires root, and does not use the helper. Changes no configuration, but holds the host's lock while it runs.
 notes:
-  - The CUDA test has passed on one physical GPU, an H200 without MIG. The rest of this module has been tested against
-    stand-ins for C(libcuda) and DCGM.
+  - The kernels of the CUDA test have run on one physical GPU, an H200 without MIG. The rest of this module has been
+    tested against stand-ins for C(libcuda) and DCGM.
   - Also not tested are the devices of pods and Slurm jobs, the other MIG devices of a used GPU instance, GPUs whose
     compute mode admits no further process, and all GPUs of bcd's MPS daemon while one of them is in use.
   - An inactive NVLink fails a host with NVSwitches, and is a warning elsewhere, where a link may have no bridge. GPUs
@@ -77,7 +80,7 @@ options:
     description: Checks to leave out.
     type: list
     elements: str
-    choices: [fabric, nvlink, cdi, rdma, memlock, acs, imex]
+    choices: [fabric, nvlink, cdi, rdma, memlock, acs, imex, health]
     default: []
   fail_on:
     description:
@@ -93,7 +96,7 @@ extends_documentation_fragment:
   - bettercompute.bcd.attributes.read_only
 attributes:
   check_mode:
-    description: Runs the same tests without the host's lock, except C(dcgmi diag) from level 2.
+    description: Runs the same tests without the host's lock, except C(dcgmi diag) from level 2. Records nothing.
     support: full
 author:
   - bettercompute (@bettercompute)
@@ -144,7 +147,7 @@ counts:
       description: The GPUs on the PCI bus.
       type: int
     withheld:
-      description: The GPUs that are bound to C(vfio-pci) or excluded from the driver by a module option.
+      description: The GPUs that are bound to C(vfio-pci) or excluded by a module option or C(nvidia-smi drain).
       type: int
     nvidia_smi:
       description: The GPUs that C(nvidia-smi) lists, which must be all that are not withheld.
@@ -181,6 +184,11 @@ devices:
       description: The error number that CUDA returned, or null.
       type: int
       sample: 802
+    speeds:
+      description: The speeds in the CUDA test, C(arithmetic) in GFLOPS and C(memory) in GB/s. Empty unless it passed.
+      type: dict
+      sample: {"arithmetic": 64000, "memory": 4400}
+      version_added: 3.0.0
 checks:
   description: The checks of the whole host.
   returned: unless the request is refused
@@ -191,6 +199,7 @@ checks:
       description:
         - V(counts), V(fabric), V(nvlink), V(cdi) or V(dcgm). Of these, only V(counts) runs if the driver has no GPU.
         - V(rdma), V(memlock) and V(acs) on a host with RDMA, and V(imex) where it runs, or if the options name them.
+        - V(health) appears only if the record has another finding, or cannot be written.
         - V(toolkit) appears only as a warning, for C(no-cgroups = true) in its C(config.toml) outside a user namespace.
         - V(driver) and V(host) appear only as failures, if the GPUs cannot be listed or the host cannot be read or
           locked.
@@ -224,7 +233,7 @@ OPTIONS = {
     "skip": {
         "type": "list",
         "elements": "str",
-        "choices": ["fabric", "nvlink", "cdi", "rdma", "memlock", "acs", "imex"],
+        "choices": ["fabric", "nvlink", "cdi", "rdma", "memlock", "acs", "imex", "health"],
         "default": [],
     },
     "require": {"type": "list", "elements": "str", "choices": ["memlock", "acs", "imex"], "default": []},

@@ -147,7 +147,7 @@ health:
   description:
     - The health of the GPUs, with the keys of M(bettercompute.bcd.gpu_health). C(healthy) is null if the check could
       not run, and C(error) says why. Its conditions are also among those of RV(section).
-  returned: on a host whose health is monitored
+  returned: on a host whose health is monitored, or that has a sick or missing GPU
   type: dict
   version_added: 1.0.0
 agent:

@@ -181,7 +181,7 @@ gpus:
       empty list means nobody. An owner has the C(kind) and C(name) of a tenant, and its C(parts), such as V(gi1/ci0) or
       V(s3), which are empty for the whole GPU. C(certain) is false if it only may have this GPU, and C(name) is null if
       owners of that kind could not be read.
-    - C(health) is V(healthy), V(sick), or V(unknown), as on a host that is not monitored. C(problems) has the codes of
+    - C(health) is V(healthy), V(sick), or V(unknown), as with the health checks off. C(problems) has the codes of
       the findings that make the GPU sick.
   returned: always
   type: list
@@ -252,7 +252,7 @@ health:
   description:
     - The health of the GPUs, with the keys of M(bettercompute.bcd.gpu_health). C(healthy) is null if the check could
       not run, and C(error) says why. Its conditions are also among those of RV(section).
-  returned: on a host whose health is monitored
+  returned: on a host with the NVIDIA driver, unless the health checks are off
   type: dict
   version_added: 1.1.0
 agent:

@@ -92,6 +92,7 @@ class Card:
     processes: list[Process] = field(default_factory=list)
     dead: str = ""
     # By name: "volatile" and "aggregate" DRAM errors, remap_pending, remap_failed, slowdown (0 or 1), and lanes of 16.
+    # "draining" hides it from new processes, as `nvidia-smi drain -m 1` does.
     health: dict[str, int] = field(default_factory=dict)
     fabric: str = ""  # "": no fabric; else the state, Completed or In Progress
     nvlinks: str = ""  # a digit for each link: 1 if it is active, else 0

@@ -3,7 +3,8 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Stand-ins for the collection's CUDA test process and for dcgmi, over a simulated machine.
 
-`Card.cuda` makes the test of a GPU fail: with an error number such as "802", or with "hang", "crash" or "corrupt".
+`Card.cuda` makes the test of a GPU fail: with an error number such as "802", or with "hang", "crash", "corrupt",
+"memory" or "scalar". "slow" passes at a third of the speed.
 "802@550.163.01" fails only under that driver.
 tests/real/nvidia/test_cuda.py compares these answers with those of the real process over a compiled libcuda.
 """
@@ -30,7 +31,10 @@ def is_cuda_test(argv):
 
 def run_test(machine, argv):
     """Return the exit status and output of the test process. Raises Hang."""
-    outcome = _outcome(machine, dict(word.split("=", 1) for word in argv if "=" in word))
+    variables = dict(word.split("=", 1) for word in argv if "=" in word)
+    outcome, depth = _outcome(machine, variables), variables.get("BCD_CUDA_TEST")
+    if depth == "start" and not (outcome == "hang" or (outcome.isdecimal() and int(outcome) not in FAILING_CALLS)):
+        return 0, json.dumps({"call": "cuDeviceGet", "devices": 1, "is_finished": True})
     if outcome == "hang":
         raise Hang("cuInit")
     if outcome == "crash":
@@ -39,7 +43,19 @@ def run_test(machine, argv):
         call = FAILING_CALLS.get(int(outcome), "cuInit")
         report = {"call": call, "error": int(outcome), "error_name": ERROR_NAMES[int(outcome)]}
         return 1, json.dumps({**report, "devices": int(call != "cuInit")})
-    return 0, json.dumps({"call": "cuDevicePrimaryCtxRelease_v2", "devices": 1, "intact": outcome != "corrupt"})
+    pace = 3 if outcome == "slow" else 1
+    size = 4 << 30 if depth == "shared" else 79 << 30
+    report = {
+        "intact": outcome != "corrupt",
+        "scalar": {"wrong": [5] if outcome == "scalar" else [], "sms": 132, "seconds": 0.0044 * pace},
+        "memory": {
+            "size": size,
+            "wrong": 2 * (outcome == "memory"),
+            "seconds": size / 4e12,
+            "is_shared": depth == "shared",
+        },
+    }
+    return 0, json.dumps({"call": "cuDevicePrimaryCtxRelease_v2", "devices": 1, **report, "is_finished": True})
 
 
 def _outcome(machine, variables):
@@ -58,12 +74,13 @@ def _outcome(machine, variables):
     return "100"
 
 
-def dcgmi(machine):
+def dcgmi(machine, level=1):
     """Return the exit status and report of DCGM 4's `dcgmi diag --json`. A GPU fails if its CUDA test does."""
     results = [
         {"entity_group": "GPU", "entity_group_id": 1, "entity_id": index, "status": "Fail" if card.cuda else "Pass"}
         for index, card in enumerate(machine.cards)
     ]
-    categories = [{"category": "Deployment", "tests": [{"name": "software", "results": results}]}]
+    category, name = ("Hardware", "memory") if level > 1 else ("Deployment", "software")
+    categories = [{"category": category, "tests": [{"name": name, "results": results}]}]
     status = 226 if any(card.cuda for card in machine.cards) else 0
     return status, json.dumps({"DCGM Diagnostic": {"test_categories": categories}}, indent="\t")

@@ -8,6 +8,7 @@ Everything goes to standard output, errors too. What is not played raises NotPla
 
 from __future__ import annotations
 
+import copy
 from typing import TYPE_CHECKING, Callable
 
 from . import migcli, query
@@ -60,6 +61,15 @@ MODES = {
 
 def command(machine: Machine, words: tuple[str, ...]) -> Said:
     """Run it with these words after the program's name."""
+    if words[:2] == ("drain", "-p") and words[3:] == ("-q",):
+        return _start(machine) or _drain_state(machine, words[2])
+    if any(card.health.get("draining") for card in machine.cards):
+        machine = copy.copy(machine)
+        machine.cards = [card for card in machine.cards if not card.health.get("draining")]
+    return _on_listed_cards(machine, words)
+
+
+def _on_listed_cards(machine: Machine, words: tuple[str, ...]) -> Said:
     failed = _start(machine)
     if failed or words[:1] == ("mig",) or words == ("nvlink", "--status"):
         return failed or (migcli.command(machine, words[1:]) if words[0] == "mig" else _nvlinks(machine))
@@ -92,6 +102,12 @@ def _act(machine: Machine, chosen: list[Card], given: dict[str, str]) -> Said:
     if not set(given) - {"i"}:
         return 0, f"| NVIDIA-SMI {machine.library}   Driver Version: {machine.loaded} |\n"
     raise NotPlayed(f"nvidia-smi {given}")
+
+
+def _drain_state(machine: Machine, address: str) -> Said:
+    address = address.upper().zfill(16)
+    is_draining = any(card.health.get("draining") for card in machine.cards if card.pci == address)
+    return 0, f"The current drain state of GPU {address} is: {'' if is_draining else 'not '}draining.\n"
 
 
 def _start(machine: Machine) -> Said | None:

@@ -73,7 +73,10 @@ def test_plan_and_status_report_the_state_of_every_host(tmp_path: Path) -> None:
     assert [plan["hosts"]["mig-01"][key] for key in ("pool", "site", "class")] == ["gpu-fra", "fra", "gpu-host"]
     assert plan["hosts"]["mig-01"]["devices"]["kept"] == ["alloc_mig"]
 
-    # Both report the same facts.
+    # Both report the same facts, but only status checks a host that is not monitored.
+    for gpu in plan["hosts"]["mig-01"]["gpus"]:
+        assert gpu["health"] == "unknown"
+        gpu["health"] = "healthy"
     for name in plan["hosts"]:
         for key in ("gpus", "holds", "numa", "kernel", "driver", "reboot", "unreadable"):
             assert plan["hosts"][name][key] == status["hosts"][name][key], (name, key)

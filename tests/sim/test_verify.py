@@ -45,7 +45,7 @@ def test_verify_tests_every_host_and_fails_those_that_did_not_pass(tmp_path):
     assert "rdma: The host has no RDMA port" in of_task(played, "did not pass", "bad-01")[0]["msg"]
     assert "imex: nvidia-imex.service is not running" in of_task(played, "did not pass", "bad-01")[0]["msg"]
     assert hosts.host("good").calls("dcgmi")
-    assert [hosts.host(name).changes() for name in states] == [[]] * len(states)
+    assert {change for name in states for change in hosts.host(name).changes()} == {f"write {RECORDS}/health.json"}
 
 
 @pytest.mark.matrix

@@ -43,13 +43,15 @@ def read_maintenance(host: Host) -> Maintenance:
 
 def _with_gpus(records: Records, host: Host) -> Records:
     from ..health.assessment import assess
+    from ..health.record import TEST
     from . import reset_record
 
     if read_lease(host):  # the run may be resetting them
         return records
+    findings = assess(PredictedHost(host)).to_repair
     return records._replace(
         has_open_reset=bool(reset_record.read_record(host).gpus),
-        symptoms=[Symptom(found.pci, found.code, found.verdict) for found in assess(PredictedHost(host)).fatal],
+        symptoms=[Symptom(found.pci, found.code, found.verdict, found.source == TEST) for found in findings],
         has_mismatch=has_mismatch(host),
     )
 

@@ -1,11 +1,12 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""Reduce the units that need the NVIDIA driver on a host that the driver's unit skips."""
+"""Reduce the units that need the NVIDIA driver on a host that the driver's unit skips, or that has lost a GPU."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from ..engine.host import Host
@@ -14,7 +15,7 @@ from ..engine.plan import History, Hook, Plan, Unit
 from ..engine.secret import RunContext
 from ..engine.state_files import StateFiles
 from ..engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, KERNEL_MODULES, MIG_LAYOUT
-from ..errors import StepFailed
+from ..errors import BcdError, StepFailed
 
 # container-toolkit asks `is_skipped` itself, because it has files to remove on such a host.
 SKIPPED_UNITS = (FABRIC_MANAGER, GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING)
@@ -35,7 +36,7 @@ def fit_to_host(unit: Unit, settings: Mapping[str, Any], host: Host, records: St
     except StepFailed:  # the loop reports it
         return unit
     if not is_skipped(host, history):
-        return unit
+        return _sparing_lost_gpus(unit, host) if unit.name == GPU_SETTINGS else unit
     if unit.name == KERNEL_MODULES:
         return _without_modules(unit, _driver_modules(settings))
     if has_taken_all(host):  # each unit then removes its boot service, which would fail
@@ -43,6 +44,17 @@ def fit_to_host(unit: Unit, settings: Mapping[str, Any], host: Host, records: St
     skipped = Plan(notes=(Advice(SKIPPED.format(unit.name)),))
     # The features' hooks and loops would read the state that the unit's own probe returns.
     return unit._replace(probe=lambda *_inputs: None, plan=lambda *_inputs: skipped, hooks=(), converge=None)
+
+
+def _sparing_lost_gpus(unit: Unit, host: Host) -> Unit:
+    """Return gpu-settings for a host whose health record already reports the GPUs that do not respond."""
+    from ..health.record import read_record
+    from ..health.verdicts import LOST
+
+    with suppress(BcdError):
+        if lost := tuple(finding.pci for finding in read_record(host).findings if finding.code == LOST):
+            return unit._replace(probe=lambda *inputs: unit.probe(*inputs)._replace(known_as_lost=lost))
+    return unit
 
 
 def _driver_modules(settings: object) -> list[str]:

@@ -57,6 +57,7 @@ ConditionReason = Literal[
     "ResetRequired",
     "RebootRequired",
     "ReplacementRequired",
+    "CannotCompute",
     "BootServiceFailed",
     "NodeRestriction",
     "PodsHoldDevices",

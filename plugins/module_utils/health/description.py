@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from .record import Finding
-from .verdicts import FLAP, IGNORE, REBOOT, REPLACE, RESET
+from .verdicts import CANNOT_COMPUTE, FLAP, IGNORE, REBOOT, REPLACE, RESET
 from .xids import OTHER_ACTIONS
 
 ADVICE = {
@@ -19,9 +19,14 @@ ADVICE = {
 
 def describe(finding: Finding) -> str:
     """Return the device, the problem and the action to take, in whole sentences."""
+    if finding.code == CANNOT_COMPUTE:  # which has its own advice
+        return finding.message
     times = f", {finding.count} times" if finding.count > 1 else ""
     action = REBOOT if finding.is_of_switch and finding.verdict == RESET else finding.verdict
     advice = OTHER_ACTIONS.get(finding.code, ADVICE[IGNORE]) if action == IGNORE else ADVICE[action]
+    if finding.awaits_test and action != IGNORE:
+        level = f" with dcgm_level {finding.level}" if finding.level else ""
+        advice = f"It has not passed that test since its repair. Run verify{level} while it is free."
     return f"{_name_device(finding)} ({finding.code}{times}): {finding.message} {advice}"
 
 

@@ -3,10 +3,12 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Find why an installed driver cannot compute on GPUs that may themselves be healthy.
 
-This is no finding: no reset or new GPU cures it, and it does not count towards a cordon.
+This is no finding: no reset or new GPU cures it.
 """
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from ..engine.host import Host
 from ..errors import NotReady, StepFailed
@@ -19,7 +21,7 @@ from ..nvidia.smi.per_gpu import query_gpu_rows
 from ..system.packages.locks import FABRIC_MANAGER_SERVICE
 from ..system.processes import find_named
 from ..system.systemd.probe import has_unit, is_active
-from .assessment import is_offered
+from .inventory import is_offered
 
 FABRIC_MANAGER_PROGRAM = "nv-fabricmanager"
 FABRIC_ADVICE = "Converge fabric-manager, which starts the service or reports the missing prerequisite."
@@ -27,18 +29,25 @@ NOT_LOADED = "The NVIDIA driver is installed, but not loaded. Converge nvidia-dr
 NOT_FOR_GUESTS = ("", "nouveau", "nova", "NovaCore")  # the drivers of a GPU that nobody has set aside
 
 
-def read_driver_fault(host: Host) -> str:
-    """Return the problem and its fix, or "" if none is known, as on a host without a GPU or a driver."""
+class Fault(NamedTuple):
+    """A problem with its fix, and the UUIDs of the GPUs that it concerns, or none for all."""
+
+    message: str = ""
+    uuids: tuple[str, ...] = ()
+
+
+def read_driver_fault(host: Host) -> Fault:
+    """Return the fault, which is empty if none is known, as on a host without a GPU or a driver."""
     try:
         has_gpus = bool(query_gpu_rows(host))
     except (NotReady, StepFailed) as error:
         if has_mismatch(host):
-            return error.message
-        return NOT_LOADED if _should_be_loaded(host) else ""
+            return Fault(error.message)
+        return Fault(NOT_LOADED if _should_be_loaded(host) else "")
     try:
-        return _fabric_fault(host) if has_gpus else ""
+        return _fabric_fault(host) if has_gpus else Fault()
     except (NotReady, StepFailed):  # a GPU that does not respond is a finding
-        return ""
+        return Fault()
 
 
 def _should_be_loaded(host: Host) -> bool:
@@ -51,20 +60,22 @@ def _should_be_loaded(host: Host) -> bool:
     )
 
 
-def _fabric_fault(host: Host) -> str:
+def _fabric_fault(host: Host) -> Fault:
     """GPUs before Hopper report no fabric state, so only Fabric Manager itself shows theirs."""
     if waiting := fabric.unregistered_gpus(host):
-        return f"{fabric.describe_unregistered(waiting)}. {FABRIC_ADVICE}"
+        return Fault(f"{fabric.describe_unregistered(waiting)}. {FABRIC_ADVICE}", tuple(gpu.uuid for gpu in waiting))
     has_service = has_unit(host, FABRIC_MANAGER_SERVICE)
     if not (has_service or fabric.switches(host)):
-        return ""
+        return Fault()
     if has_service and is_active(host, FABRIC_MANAGER_SERVICE):
-        return ""
+        return Fault()
     if not fabric.read_board(host).is_switched or _runs_fabric_manager(host):
-        return ""
-    if all(field_value(row["mig.mode.current"]) == "Enabled" for row in query_shared(host, MODES)):  # no NVLinks
-        return ""
-    return f"This host has NVSwitches, and Fabric Manager is not running. {FABRIC_ADVICE}"
+        return Fault()
+    rows = query_shared(host, MODES)
+    linked = tuple(row["uuid"] for row in rows if field_value(row["mig.mode.current"]) != "Enabled")
+    if not linked:
+        return Fault()
+    return Fault(f"This host has NVSwitches, and Fabric Manager is not running. {FABRIC_ADVICE}", linked)
 
 
 def _runs_fabric_manager(host: Host) -> bool:

@@ -17,14 +17,13 @@ from ..nvidia.gpu import Gpu
 from ..nvidia.smi.client import smi_output
 from ..nvidia.smi.errors import LOST as LOST_TEXT
 from ..nvidia.smi.errors import quoted
-from ..nvidia.smi.per_gpu import Row, query_gpu_rows
+from ..nvidia.smi.per_gpu import Row, is_drained, query_gpu_rows
+from .inventory import Problems
 from .verdicts import ECC_ERRORS, FABRIC_DEGRADED, FABRIC_UNHEALTHY, LOST, RECOVERY_RESET
 from .xids import recovery_code
 
 if TYPE_CHECKING:
     from xml.etree import ElementTree
-
-Problems = Mapping[str, str]  # messages by code
 
 NO_HANDLE = "Unable to determine the device handle"
 UNLISTED = "The driver has this GPU, but nvidia-smi does not list it."
@@ -53,6 +52,7 @@ class Readings(NamedTuple):
     uuids: Mapping[str, str] = {}
     problems: Mapping[str, Problems] = {}
     errors: tuple[str, ...] = ()
+    lanes: Mapping[str, int] = {}  # of the PCIe link
 
 
 def read_gpus(host: Host) -> Readings:
@@ -66,7 +66,9 @@ def read_gpus(host: Host) -> Readings:
             return Readings(uuids, {gpu.pci: {LOST: error.message} for gpu in bound}, (error.message,))
         return Readings(uuids, errors=(error.message,))
     listed = {normalize_pci_address(gpu.pci) for gpu, _row in rows}
-    problems: dict[str, Problems] = {gpu.pci: {LOST: UNLISTED} for gpu in bound if gpu.pci not in listed}
+    problems: dict[str, Problems] = {
+        gpu.pci: {} if is_drained(host, gpu.pci) else {LOST: UNLISTED} for gpu in bound if gpu.pci not in listed
+    }
     responding = []
     for gpu, row in rows:
         address = normalize_pci_address(gpu.pci) or gpu.pci
@@ -77,12 +79,16 @@ def read_gpus(host: Host) -> Readings:
         else:
             responding.append(gpu)
     errors = []
+    lanes: dict[str, int] = {}
     for selection in _selections(responding, len(rows)):
         try:
-            problems.update(parse_report(smi_output(host, "-q", "-x", *selection)))
+            elements = _parse_gpus(smi_output(host, "-q", "-x", *selection))
         except (NotReady, StepFailed) as error:
             errors.append(error.message)
-    return Readings(uuids, problems, tuple(dict.fromkeys(errors)))
+            continue
+        problems.update({address: dict(_problems(element)) for address, element in elements.items()})
+        lanes.update({address: width for address, element in elements.items() if (width := _lanes(element, "current"))})
+    return Readings(uuids, problems, tuple(dict.fromkeys(errors)), lanes)
 
 
 def _failure(row: Row) -> Problems:
@@ -106,13 +112,17 @@ def _selections(responding: list[Gpu], total: int) -> list[tuple[str, ...]]:
 
 def parse_report(text: str) -> dict[str, Problems]:
     """Parse `nvidia-smi -q -x` into the problems of each GPU, by PCI address. Raises StepFailed."""
+    return {address: dict(_problems(gpu)) for address, gpu in _parse_gpus(text).items()}
+
+
+def _parse_gpus(text: str) -> dict[str, ElementTree.Element]:
     from xml.etree import ElementTree  # not for a converged pass
 
     try:
         gpus = ElementTree.fromstring(text).findall("gpu")
     except ElementTree.ParseError as error:
         raise StepFailed(f"nvidia-smi -q -x printed invalid XML ({error}): {quoted(text)}.") from None
-    return {address: dict(_problems(gpu)) for gpu in gpus if (address := normalize_pci_address(gpu.get("id", "")))}
+    return {address: gpu for gpu in gpus if (address := normalize_pci_address(gpu.get("id", "")))}
 
 
 def _problems(gpu: ElementTree.Element) -> Iterator[tuple[str, str]]:
@@ -127,10 +137,14 @@ def _problems(gpu: ElementTree.Element) -> Iterator[tuple[str, str]]:
     active = [match[1] for each in gpu.iter() if each.text == "Active" and (match := SLOWDOWN.fullmatch(each.tag))]
     if active:
         yield "slowdown", f"The hardware has lowered the clocks: {', '.join(active)}."
-    width, widest = (_number(gpu.findtext(f"pci/*/link_widths/{name}_link_width")) for name in ("current", "max"))
+    width, widest = _lanes(gpu, "current"), _lanes(gpu, "max")
     if 0 < width < widest:
         yield "link-width", f"The PCIe link uses {width} of {widest} lanes."
     yield from _fabric_problems(gpu)
+
+
+def _lanes(gpu: ElementTree.Element, kind: str) -> int:
+    return _number(gpu.findtext(f"pci/*/link_widths/{kind}_link_width"))
 
 
 def _fabric_problems(gpu: ElementTree.Element) -> Iterator[tuple[str, str]]:

@@ -22,6 +22,14 @@ ECC_ERRORS = "ecc-uncorrectable"
 RECOVERY_RESET = "recovery-reset"
 TOO_FEW = "gpu-count"
 FLAP = "rdma-flap"
+RESIZED = "gpu-removed"
+WORN = "repeated-fault"
+TEST_FAILED = "test-failed"
+TEST_HUNG = "test-hung"
+WRONG_RESULTS = "wrong-results"
+LINKS_DOWN = "nvlink-down"
+DCGM_FAILED = "dcgm-failed"
+CANNOT_COMPUTE = "cannot-compute"  # has no row, because no repair of the GPU cures it
 
 FABRIC_UNHEALTHY = "fabric-unhealthy"
 FABRIC_DEGRADED = "fabric-degraded"
@@ -48,6 +56,13 @@ DEFAULTS: dict[str, Verdict] = {
     "recovery-other": IGNORE,
     FABRIC_UNHEALTHY: RESET,
     FABRIC_DEGRADED: IGNORE,
+    TEST_FAILED: RESET,
+    TEST_HUNG: REBOOT,
+    WRONG_RESULTS: RESET,
+    LINKS_DOWN: RESET,
+    DCGM_FAILED: RESET,
+    WORN: REPLACE,
+    RESIZED: IGNORE,
     "slowdown": IGNORE,
     "link-width": IGNORE,
     FLAP: IGNORE,  # a switch that restarts hits every host at once

@@ -30,11 +30,15 @@ OTHER_ACTIONS = {
     **{f"xid-{number}": "Report it to the server's vendor." for number in CONTACT_SUPPORT},
     "fabric-degraded": "Check its NVLinks and Fabric Manager's log.",
     "rdma-flap": "If that recurs, check its cable, transceiver and switch port.",
+    "link-width": "If it was wider before, reseat the GPU, and check its riser.",
+    "slowdown": "If that lasts, check the cooling and the power supply.",
+    "gpu-removed": "If it was not resized, ask its provider.",
     "xid-45": "If no other Xid explains it, restart Fabric Manager.",
     "xid-54": "Check the GPU's power cables.",
     "xid-78": "Update the guest's or the host's vGPU driver so that the two match.",
 }
 
+OF_LINKS = (74, *range(144, 151), 155, 156)  # errors of NVLink, which either end or a switch may cause
 RECOVERY_CHANGED = "xid-154"
 NEW_RECOVERY_ACTION = re.compile(r" to 0x[0-9a-f]+ \(([^()]*)\)\.?$")  # "... to 0x2 (Node Reboot Required)"
 

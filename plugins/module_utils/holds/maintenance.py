@@ -16,10 +16,11 @@ from ..nvidia.claims import KIND, read_holds
 from ..nvidia.gpu import is_atom
 from ..system.docker import read_containers
 from ..system.kubernetes import cordon
-from ..system.maintenance import kept_drain
+from ..system.maintenance import kept_drain, patch_record
 from ..system.maintenance.paused import CONTAINER, SERVICE, Entry, read_pause
-from ..system.maintenance.rollout_record import FAILED, ROLLING_BACK, read_record
-from ..system.maintenance.unverified import read_unverified
+from ..system.maintenance.rollout_record import FAILED, MID_CHANGE, ROLLING_BACK, read_record
+from ..system.maintenance.state import RESET
+from ..system.maintenance.unverified import Unverified, read_unverified
 from ..system.slurm.model import MAINTENANCE
 from ..system.slurm.probe import find_clients, read_node
 from ..system.systemd.model import property_query
@@ -44,10 +45,22 @@ def read_outage(host: Host) -> Outage:
 def _work_in_progress(host: Host, is_leased: bool) -> str:
     """A run leases all its hosts from start to end, and a reboot records its work only after the drain."""
     if record := read_unverified(host):
-        return "" if record.get("takes_holds") else record["playbook"]
+        has_ended = not is_leased and _has_ended_at_sick_gpu(host, record)
+        return "" if record.get("takes_holds") or has_ended else record["playbook"]
     if drain := kept_drain.FILE.read(host):
         return drain.playbook
     return "maintenance" if is_leased and _is_drained(host) else ""
+
+
+def _has_ended_at_sick_gpu(host: Host, record: Unverified) -> bool:
+    """Return whether a GPU has outlasted its repair. Until someone mends it, the others may work."""
+    from ..health.assessment import assess
+
+    has_repaired = record["playbook"] == RESET or record["boot_id"] != host.boot_id()
+    rollout = read_record(host)
+    if not has_repaired or record.get("is_degraded") or (rollout and rollout.phase in MID_CHANGE) or _is_drained(host):
+        return False
+    return patch_record.read_record(host).attempt.phase != patch_record.PATCHING and bool(assess(host).to_repair)
 
 
 def _is_drained(host: Host) -> bool:

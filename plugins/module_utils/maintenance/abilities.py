@@ -17,6 +17,7 @@ from ..engine.predicted_host import is_known
 from ..errors import BcdError
 from ..formats.pci_address import normalize_pci_address
 from ..health.rdma import read_ports
+from ..health.readings import read_gpus
 from ..nvidia import pci
 from ..nvidia.clients import Role, programs_of
 from ..nvidia.console_cards import console_cards
@@ -57,7 +58,7 @@ def read_abilities(real: Host) -> Abilities:
     """Return the host's abilities. A source that cannot be read is empty, and is named in `errors`."""
     host = CachedHost(real)
     found = Abilities()
-    of_gpus = (_with_gpus, _with_devices, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients)
+    of_gpus = (_with_gpus, _with_devices, _with_links, _with_kubelet, _with_node, _with_dra, _with_slurm, _with_clients)
     for add in (*of_gpus, _with_failed, _with_mounts, _with_ports, _with_control):
         try:
             found = add(host, found)
@@ -74,7 +75,8 @@ def _with_mounts(host: Host, found: Abilities) -> Abilities:
 def _with_ports(host: Host, found: Abilities) -> Abilities:
     ports = {f"{port.adapter}/{port.number}": port for port in read_ports(host)}
     active = {key: port.name for key, port in ports.items() if port.is_active}
-    return found._replace(active_ports=active, inactive_ports=[key for key in ports if key not in active])
+    rates = {key: int(port.rate) for key, port in ports.items() if port.rate}
+    return found._replace(active_ports=active, inactive_ports=[key for key in ports if key not in active], rates=rates)
 
 
 def _with_control(host: Host, found: Abilities) -> Abilities:
@@ -100,6 +102,18 @@ def _with_devices(host: Host, found: Abilities) -> Abilities:
         mig=dict(Counter(device.profile for gpu in listed_gpus(host) for device in gpu.devices)),
         offered=dict.fromkeys(cuda_devices(host), False),
         joined=sum(gpu.state == "Completed" and not gpu.is_unregistered for gpu in fabric_states(host)),
+    )
+
+
+def _with_links(host: Host, found: Abilities) -> Abilities:
+    """A link's generation is left out, because an idle GPU lowers it."""
+    if not found.offered:
+        return found
+    readings = read_gpus(host)
+    uuids = {address: uuid for address, uuid in readings.uuids.items() if address in readings.problems}
+    return found._replace(
+        lanes={uuid: readings.lanes[address] for address, uuid in uuids.items() if address in readings.lanes},
+        slowdowns={uuid: readings.problems[address].get("slowdown", "") for address, uuid in uuids.items()},
     )
 
 

@@ -21,7 +21,7 @@ from ..operations.diagnostics.verify.run import Options, verify
 from ..operations.diagnostics.verify.training import Expected, fails
 from ..system.maintenance import unverified
 from ..system.maintenance.declarations import Declarations
-from ..system.maintenance.unverified import Baseline, failed_tests
+from ..system.maintenance.unverified import Baseline, failed_tests, speeds_of
 from .abilities import read_abilities
 from .losses import read_workloads
 from .restore import read_unit_baselines
@@ -36,12 +36,13 @@ def read_baseline(host: Host, tests_gpus: bool, spared: Collection[str]) -> tupl
     loaded = loaded_driver(host)
     if loaded and library_version(host) not in (None, "", loaded.version):  # every test fails, and must pass afterwards
         return Baseline(abilities=abilities.record(), failed=[]), []
-    failed = []
+    result: dict[str, Any] = {}
     if tests_gpus:
         addresses = [normalize_pci_address(address) or address for address in spared]
         with host_lock(host, "gpu_verify"):
-            failed = list(failed_tests(verify(CachedHost(host), Options(), spared=addresses)))
-    return Baseline(abilities=abilities.record(), failed=failed), list(abilities.errors)
+            result = verify(CachedHost(host), Options(skip=("health",)), spared=addresses)
+    baseline = Baseline(abilities=abilities.record(), failed=list(failed_tests(result)), speeds=speeds_of(result))
+    return baseline, list(abilities.errors)
 
 
 def met_expectations(host: Host, options: Options) -> Iterator[str]:

@@ -16,6 +16,7 @@ from ..engine.predicted_host import PredictedHost
 from ..engine.state_files import StateFiles
 from ..health.assessment import assess
 from ..health.description import describe
+from ..health.record import TEST
 from ..nvidia import gpu_operator
 from ..nvidia.clients import MIG_MANAGER_LABEL
 from ..nvidia.driver import driver_gpus
@@ -121,6 +122,7 @@ def _health_readers() -> dict[str, FactReader]:
         "reboot_causes": lambda context: reboot_causes(context.host),
         "fragile_cdi_specs": lambda context: fragile_cdi_specs(context.host),
         "findings": _findings,
+        "driver_fault": lambda context: assess(PredictedHost(context.host)).fault,
         "unusable": lambda context: unusable(context.host),
         "abilities": lambda context: read_abilities(context.host)._asdict(),
     }
@@ -177,7 +179,7 @@ def rollout_run(host: Host) -> dict[str, Any]:
     return {"planned": mark.run if mark else "", "returned": (record and record.returned) or {}}
 
 
-def _findings(context: FactContext) -> list[dict[str, str]]:
+def _findings(context: FactContext) -> list[dict[str, Any]]:
     """Return the findings that call for an action, whether or not the host is monitored. Nothing is saved."""
     return [
         {
@@ -185,7 +187,8 @@ def _findings(context: FactContext) -> list[dict[str, str]]:
             "verdict": finding.verdict,
             "uuid": finding.uuid,
             "pci": finding.pci,
+            "is_of_test": finding.source == TEST,
             "message": describe(finding),
         }
-        for finding in assess(PredictedHost(context.host)).fatal
+        for finding in assess(PredictedHost(context.host)).to_repair
     ]

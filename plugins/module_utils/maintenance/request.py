@@ -9,6 +9,7 @@ A host's maintenance takes a dozen requests, and most of them need little code. 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from ..converge.accepted_input import remember_dropped
@@ -185,7 +186,20 @@ def record_rollout(_host: Host, state: str, options: Fields) -> Fields:
 
 
 def save_unverified(host: Host, record: unverified.Unverified) -> None:
+    if not host.exists(unverified.PATH):
+        _save_health(host)
     unverified.FILE.save(host, record)
+
+
+def _save_health(host: Host) -> None:
+    """Record the health from before the work, because a finding during it is judged otherwise."""
+    from ..engine.cached_host import CachedHost
+    from ..health.assessment import assess, is_assessed
+    from ..health.record import save_record
+
+    with suppress(BcdError):
+        if is_assessed(host):
+            save_record(host, assess(CachedHost(host)).record)
 
 
 def save_patch(host: Host, record: Fields) -> None:

@@ -15,7 +15,6 @@ from ..engine.observations import Answer
 from ..engine.slow_step import publishing
 from ..errors import StepFailed, sentence
 
-STRESS_LEVEL = 2  # from this level on, the diagnostic loads the GPUs
 TIMEOUTS = {1: 300, 2: 1200, 3: 5400, 4: 14400}  # seconds, by level
 REPORT_KEYS = ("DCGM Diagnostic", "DCGM GPU Diagnostic")  # versions 4 and 3
 # dcgmi prints a warning as "Fail". These error ids are warnings about the setup, not about the GPU: a graphics process,
@@ -34,6 +33,7 @@ class DiagResult(NamedTuple):
 
     status: str
     description: str
+    gpu: int | None = None  # its index, unless the test is one of the host's setup
 
 
 def run_diagnostic(host: Host, level: int, timeout: int | None = None) -> tuple[DiagResult, ...]:
@@ -76,7 +76,12 @@ def _results(report: Any) -> Iterator[DiagResult]:
                 entity = result.get("entity_id", result.get("gpu_id", result.get("gpu_ids")))
                 where = "" if entity is None else f" on {result.get('entity_group', 'GPU')} {entity}"
                 text = f"{test['name']}{where}: {_warnings(result) or result['status']}"
-                yield DiagResult(_status(result), sentence(text))
+                gpu = None if category.get("category") == "Deployment" else _gpu_index(result, entity)
+                yield DiagResult(_status(result), sentence(text), gpu)
+
+
+def _gpu_index(result: Any, entity: object) -> int | None:
+    return int(str(entity)) if result.get("entity_group", "GPU") == "GPU" and str(entity).isdecimal() else None
 
 
 def _status(result: Any) -> str:

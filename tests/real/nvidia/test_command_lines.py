@@ -9,12 +9,16 @@ from __future__ import annotations
 import ast
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
 from ansible_collections.bettercompute.bcd.plugins.module_utils.health.assessment import assess
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.fabric import fabric_states
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.nvlink import Links, read_links
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi import client as smi_probe
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.smi.per_gpu import is_drained
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.mig_layout import plan as mig_layout
+from tests.gpu import real_smi
 from tests.gpu.model import Process
 from tests.real.nvidia.hosts import RealSmiHost
 from tests.unit.fakes.promises import converge_unit
@@ -38,6 +42,7 @@ FOREIGN = [
     {"--add-runtime"},  # dockerd
     {"--restart"},  # docker
     {"--whatprovides"},  # dnf
+    {"--vm"},  # systemd-detect-virt
 ]
 
 
@@ -110,6 +115,10 @@ def use_every_feature(branch, monkeypatch):
         assert machine.instances(0) == machine.instances(1) == instances
     assert [gpu["layout"] for gpu in facts(host)["gpus"]] == ["1c.3g.40gb:2,1g.10gb"] * 2
     converge(MIG, host, {"layout": "off"})
+
+    assert not is_drained(host, machine.cards[0].pci)
+    drained = Answer(*real_smi.run(host.folder, machine, ("drain", "-p", "0000:ff:00.0", "-q")))
+    assert is_drained(SimpleNamespace(ask=lambda *_query: drained), "00000000:FF:00.0")
 
     machine.cards[1].dead = "fields"  # the others are then queried one at a time
     assert [finding.code for finding in assess(host).findings] == ["gpu-lost"]

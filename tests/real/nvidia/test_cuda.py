@@ -15,10 +15,16 @@ import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine import process
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.host import Host
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cuda import CAUSES, CudaResult, exercise_device
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cuda import kernels
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.cuda.run import (
+    CAUSES,
+    CudaResult,
+    exercise_device,
+)
 from tests.gpu import cuda as stand_in
 from tests.gpu.fake import gpu_host
 from tests.gpu.model import Machine
+from tests.real import install
 from tests.real.nvidia import cuda_library
 from tests.sim import gpu
 from tests.sim.few_hosts import build, of_task
@@ -28,6 +34,8 @@ UUID = "GPU-00000000-0000-4000-8000-000000000000"
 CALLS = (
     *("cuInit", "cuDeviceGetCount", "cuDeviceGet", "cuDevicePrimaryCtxRetain", "cuCtxSetCurrent", "cuMemAlloc_v2"),
     *("cuMemcpyHtoD_v2", "cuMemcpyDtoH_v2", "cuMemFree_v2", "cuDevicePrimaryCtxRelease_v2"),
+    *("cuDeviceGetAttribute", "cuModuleLoadData", "cuModuleGetFunction", "cuLaunchKernel", "cuMemGetInfo_v2"),
+    *("cuEventCreate", "cuEventRecord", "cuEventSynchronize", "cuEventElapsedTime"),
 )
 
 
@@ -46,17 +54,48 @@ def library():
     return cuda_library.build()
 
 
-def exercise(folder, mock="", timeout=120):
+def exercise(folder, mock="", timeout=120, **more):
     class WithLibrary(Host):
         def ask(self, argv, timeout=60, stdin=""):
             return super().ask(("env", f"LD_LIBRARY_PATH={folder}", f"CUDA_MOCK={mock}", *argv), timeout, stdin)
 
-    return exercise_device(WithLibrary(), UUID, timeout)
+    return exercise_device(WithLibrary(), UUID, timeout, **more)
 
 
 def test_a_working_device_passes_without_this_process_s_environment(library, monkeypatch):
     monkeypatch.setenv("TEST_SECRET", "the library aborts if it sees this")
-    assert exercise(library) == CudaResult(found=True)
+    result = exercise(library)
+    assert (result.problem, result.done) == ("", "7.9 GiB of memory and 16 multiprocessors work.")
+
+
+@pytest.mark.parametrize(
+    ("mock", "depth"), [("", "shared"), ("attribute 17", "whole"), ("attribute 18", "whole")], ids=str
+)
+def test_a_shared_device_keeps_three_quarters_of_its_memory(library, mock, depth):
+    assert exercise(library, mock, depth=depth).done.startswith("2.0 GiB of memory")
+
+
+def test_a_start_creates_no_context(library):
+    assert exercise(library, "cuDevicePrimaryCtxRetain crash", depth="start") == CudaResult(found=True)
+
+
+@pytest.mark.parametrize("name", ["JIT_COMPILER_NOT_FOUND", "JIT_COMPILATION_DISABLED", "UNSUPPORTED_PTX_VERSION"])
+def test_without_a_compiler_the_copy_is_the_test(library, errors, name):
+    [number] = [number for number, known in errors.items() if known == f"CUDA_ERROR_{name}"]
+    result = exercise(library, f"cuModuleLoadData {number}")
+    assert not result.problem
+    assert result.done.endswith(f"cannot compile the full test (CUDA_ERROR_{name}).")
+
+
+@pytest.mark.parametrize("architecture", [50, 61, 75, 80, 90, 100, 120])
+def test_ptxas_compiles_the_kernels(tmp_path, architecture):
+    ptxas = install.conda("ptxas", "cuda-nvcc-tools=12.9") / "bin/ptxas"  # the last release with sm_50
+    for text in (kernels.FROM_MAXWELL, *[kernels.FROM_AMPERE] * (architecture >= 80)):
+        (tmp_path / "test.ptx").write_text(text)
+        done = subprocess.run(
+            [ptxas, f"-arch=sm_{architecture}", "test.ptx"], cwd=tmp_path, capture_output=True, text=True, check=False
+        )
+        assert (done.returncode, done.stderr) == (0, "")
 
 
 @pytest.mark.parametrize(
@@ -97,12 +136,14 @@ def test_every_call_is_checked(library, call):
         *((str(number), stand_in.FAILING_CALLS.get(number, "cuInit")) for number in stand_in.ERROR_NAMES),
         ("crash", "cuMemcpyHtoD_v2"),
         ("corrupt", "cuMemcpyDtoH_v2"),
+        ("memory", "check"),
+        ("scalar", "scalar"),
     ],
 )
 def test_the_stand_in_fails_like_the_real_process(library, fault, call):
     host = gpu_host(Machine.from_products(["H100-80GB"]))
     host.machine.cards[0].cuda = fault
-    result = exercise(library, f"{call} {fault}")
+    result = exercise(library, f"{call} {'corrupt' if fault in ('memory', 'scalar') else fault}")
     assert result.problem
     assert result == exercise_device(host, UUID, 60)
 

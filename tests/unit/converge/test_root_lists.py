@@ -169,7 +169,7 @@ def test_the_agent_follows_the_configured_signing_key(monkeypatch, key):
     held = ask(DEVICES, assignments=[assign("job", uuids(host)[0])], signing_key="/etc/bcd/old.key", node_id="n")
     assert held["bound"] == ["job"]
     host.put(CONFIG, "")
-    assert run_agent(host) == ["devices CONVERGED"]
+    assert run_agent(host)[0] == "devices CONVERGED"
     host.put(CONFIG, f'signing_key = "{key}"\n' if key else "")
     records = StateFiles(host)
     assert allowed_signing_key(read_asked(host)["devices"]["signing_key"], host, records) == key

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import threading
 from bisect import bisect_left
 from collections.abc import Callable, Mapping
 from typing import Optional
@@ -15,6 +16,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.step impo
 from ansible_collections.bettercompute.bcd.plugins.module_utils.errors import StepFailed, Unreadable
 
 BOOT_ID = "/proc/sys/kernel/random/boot_id"
+ONE_QUERY = threading.RLock()  # the CUDA test asks from a thread for each GPU
 PRIVATE = "/private"  # the folder of a question's files
 Program = Callable[["FakeHost", tuple[str, ...]], Answer]
 Kernel = Callable[["FakeHost", str, str], Optional[str]]
@@ -163,9 +165,10 @@ class FakeHost(Host):
         return f"/usr/sbin/{program}" if program in self.programs else None
 
     def ask(self, argv: tuple[str, ...], timeout: float = QUERY_TIMEOUT, stdin: str = "") -> Answer:
-        self.asked.append(argv)
-        self.stdin = stdin
-        return self._call(argv)
+        with ONE_QUERY:
+            self.asked.append(argv)
+            self.stdin = stdin
+            return self._call(argv)
 
     def answer(self, question: Ask) -> Answer:
         """The question's files exist only while its program runs."""

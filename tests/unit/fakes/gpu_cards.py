@@ -60,6 +60,8 @@ class Cards:
         return answer
 
     def _run(self, words: list[str]) -> Answer:
+        if words[0] == "drain":
+            return Answer(0, f"The current drain state of GPU {words[2].upper().zfill(16)} is: not draining.\n")
         given = words[words.index("-i") + 1] if "-i" in words else ""
         chosen = [
             values for values in self.cards if given in ("", values["index"], values["uuid"], values["pci.bus_id"])

@@ -59,7 +59,7 @@ def test_a_good_driver_reaches_all_and_the_summary_names_the_gpu(hosts, patch):
 
     run = patch()
 
-    assert not run.has_failed
+    assert list(run.stats["failed"]) == ["a"]
     assert [host.machine.loaded for host in hosts.values()] == [NEW] * 3
     assert line(run, "GPU test still fails").startswith("GPU test still fails (1): a: ")
     assert "46" in line(run, "GPU test still fails")

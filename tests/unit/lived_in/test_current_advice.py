@@ -74,10 +74,10 @@ def test_a_gpu_that_first_falls_sick_after_a_reboot_gets_its_own(host, site):
     assert_done(follow(site, step))
 
 
-def test_a_failed_test_without_a_finding_is_offered_a_reboot_that_happens(host, site):
+def test_a_test_that_fails_after_its_reset_is_offered_a_reboot_that_happens(host, site):
     host.machine.cards[0].cuda = "46"
     *_steps, offer = next_steps(site.run("reset", gpus=["0"]))
-    assert offer.endswith("bcd_reset_allow_reboot=true")
+    assert_done(follow(site, offer, hook=after("reboot", lambda: setattr(host.machine.cards[0], "cuda", ""))))
 
 
 def test_a_host_that_was_rolled_back_is_not_called_unusable(host, site):

@@ -287,7 +287,7 @@ def test_other_maintenance_needs_the_mounts_too(host, site, work):
 def test_a_rate_that_was_met_must_be_met_again(host, site, ports):
     expected = {"bcd_verify_expected_rdma_ports": ports, "bcd_verify_expected_rdma_rate": "400"}
     run = reboot(site, partial(add_port, host, *PORT, rate=HALF_RATE), **expected)
-    assert "at 200 Gb/s" in run.stats["failed"][NAME]
+    assert "ran at 400 Gb/s, and now runs at 200." in run.stats["failed"][NAME]
     assert reboot(site, **expected).has_failed
 
     add_port(host, *PORT)

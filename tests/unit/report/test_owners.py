@@ -161,10 +161,10 @@ def test_mig_devices_and_slots_have_their_own_owners(host, tenants):
     given = (first.replace("/", "_"), f"{host.machine.cards[1].uuid}_s2")
     add_kubelet(host, Pod(UID, "train", (Container("main", given),)))
     assert usage() == [
-        (f"0/{first[41:]}", "unknown", "pod team-a/train"),
-        (f"0/{second[41:]}", "unknown", "free"),
-        ("1", "unknown", "shared"),
-        ("1/s2", "unknown", "pod team-a/train"),
+        (f"0/{first[41:]}", "healthy", "pod team-a/train"),
+        (f"0/{second[41:]}", "healthy", "free"),
+        ("1", "healthy", "shared"),
+        ("1/s2", "healthy", "pod team-a/train"),
     ]
     assert [free_parts(document) for document in documents()] == [[1, 2]] * 2
     tenants.hidden_process()
@@ -204,7 +204,7 @@ def test_a_lost_gpu_is_sick_without_a_health_check(host, death):
     host.sync()
     result = status.status_result()
     assert result["report"][0].endswith("sick GPUs")
-    assert sorted(health for _device, health, _owners in usage()) == ["sick (gpu-lost)", "unknown"]
+    assert sorted(health for _device, health, _owners in usage()) == ["healthy", "sick (gpu-lost)"]
     assert all("Sick GPUs" in render_page(document) for document in documents())
 
 
@@ -294,8 +294,8 @@ def test_the_table_has_the_account_memory_and_time_of_a_device_and_shows_an_idle
 
     assert format_fleet_gpus(document["hosts"]) == [
         "host    GPU  model           health   owner                   account  memory     since (UTC)",
-        "gpu-01  0    H100 80GB HBM3  unknown  process 4242 (python3)  ana      20480 MiB  2027-01-03 18:14",
-        "gpu-01  1    H100 80GB HBM3  unknown  hold lab (idle)         -        -          2027-01-15 08:00",
+        "gpu-01  0    H100 80GB HBM3  healthy  process 4242 (python3)  ana      20480 MiB  2027-01-03 18:14",
+        "gpu-01  1    H100 80GB HBM3  healthy  hold lab (idle)         -        -          2027-01-15 08:00",
     ]
     busy, idle = document["hosts"]["gpu-01"]["gpu_usage"]
     assert (busy["accounts"], busy["memory_mib"], busy["since"]) == (["ana"], 20480, 1799000060)

@@ -127,6 +127,6 @@ def test_a_predicted_repair_ends_no_condition(monkeypatch, also):
         admin.host.machine.unload()
     admin.host.sync()
 
-    assert conditions(admin.module("host_status")) == DOWN
+    assert conditions(admin.module("host_status")) == [*DOWN, "GpuUnhealthy"]
     assert conditions(admin.plan(UNITS)) == DOWN
     assert conditions(admin.converge(UNITS)) == []

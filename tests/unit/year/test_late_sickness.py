@@ -87,3 +87,25 @@ def test_a_stray_xid_late_in_a_round_stops_nothing():
 
         assert not patch(pool).has_failed
         assert with_new_kernel(pool) == list(pool.hosts)
+
+
+def test_a_gpu_that_keeps_failing_reaches_a_person_and_its_pool_goes_on():
+    with open_pool("slurm", 4, [], seed=1) as pool:
+        pool.clock.now = start_of(1)
+        pool.set_budget(2)
+        for _repair in range(2):
+            Xid119(1).strike(pool.select("node-01"))
+            reset_timer(pool)
+        Xid119(1).strike(pool.select("node-01"))
+        Xid119(1).strike(pool.select("node-02"))
+
+        run = run_timer(pool, "reset")
+
+        assert (list(run.stats["failed"]), run.stats["reset"]) == (["node-01"], ["node-02"])
+        for host in pool.hosts.values():
+            publish_updates(host)
+        patch(pool)
+        assert with_new_kernel(pool) == list(pool.hosts)
+        pool.select("node-01").machine.cards[1].uuid = "GPU-99999999-0000-4000-8000-000000000009"
+        pool.host.boot()
+        assert not run_timer(pool, "reset").has_failed

@@ -33,6 +33,7 @@ from ...engine.results import UnitResult
 from ...engine.state_files import StateFiles
 from ...engine.state_format import IMAGE_MARKER
 from ...errors import BcdError, Refused, StepFailed
+from ...health.assessment import is_assessed, is_monitored
 from ...health.record import RECORD as HEALTH_RECORD
 from ...operations.health.check import NAME as HEALTH
 from ...operations.health.check import check_in_pass
@@ -132,9 +133,10 @@ def _finish_interrupted_reset(host: host.Host, records: StateFiles, log: Logger)
 
 
 def _check_health(host: host.Host, records: StateFiles, log: Logger) -> None:
-    """Check a monitored host, and only log the result: a sick GPU is not a failure of the agent."""
-    result = check_in_pass(host, records)
-    for line in format_health(result) if result else ():
+    """Check a host with GPUs, and only log the result: a sick GPU is not a failure of the agent."""
+    result = check_in_pass(host, records, is_assessed)
+    lines = format_health(result) if result else []
+    for line in lines if lines != ["healthy"] or is_monitored(host) else ():
         log(f"{HEALTH}: {line}")
 
 

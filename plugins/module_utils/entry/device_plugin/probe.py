@@ -57,7 +57,7 @@ def read_gpus(real: Host, with_traits: bool = False) -> Gpus:
     host = CachedHost(real)
     try:
         cards = read_cards(host)
-        findings = assess(host).fatal if is_monitored(host) else ()
+        findings = assess(host).against_work if is_monitored(host) else ()
         numa = {card.uuid: node for card in cards if (node := numa_node(host, card.pci)) is not None}
         rows = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else ()
         tables = Tables(host)

@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
 from ...engine.host import Host
 from ...engine.predicted_host import Unknown, deferred, is_known
-from ...errors import Hung, NotReady, StepFailed
-from ...formats.pci_address import normalize_pci_address
+from ...errors import BcdError, Hung, NotReady, StepFailed
+from ...formats.pci_address import kernel_address, normalize_pci_address
 from .. import driver, pci
 from ..console_cards import read_skipped_console
 from ..gpu import Gpu, field_value
@@ -44,6 +45,31 @@ def query_gpu_rows(host: Host) -> Rows:
             f"Found {waiting} NVIDIA GPU(s) on the PCI bus, but no driver yet. The nvidia-driver unit installs it."
         )
     return ()
+
+
+def mig_mode(row: Row) -> str:
+    """Return "enabled", "disabled", or "" for a GPU without MIG. Raises StepFailed if nvidia-smi shows an error."""
+    shown = row["mig.mode.current"]
+    if shown in ("Enabled", "Disabled"):
+        return shown.lower()
+    if shown in ("[N/A]", "[Not Supported]"):
+        return ""
+    raise StepFailed(f"nvidia-smi reports {shown} for this GPU. Check the kernel log.")
+
+
+def is_drained(host: Host, address: str) -> bool:
+    """Return whether the site has hidden a GPU from nvidia-smi and CUDA with `nvidia-smi drain`."""
+    answer = client.run_smi(host, "drain", "-p", kernel_address(address), "-q")
+    return answer.rc == 0 and "is: draining" in answer.out
+
+
+def drained_gpus(host: Host) -> list[str]:
+    """Return the addresses of the driver's GPUs that are drained, or none if nvidia-smi does not work."""
+    with suppress(BcdError):
+        bound = driver.driver_gpus(host)
+        listed = {normalize_pci_address(gpu.pci) for gpu, _row in each_gpu(host, FIELDS)} if bound else set()
+        return [gpu.pci for gpu in bound if gpu.pci not in listed and is_drained(host, gpu.pci)]
+    return []
 
 
 def _has_lost_all_to_vfio(host: Host) -> bool:
@@ -107,7 +133,7 @@ def _omitted_gpus(host: Host, listed: set[str | None]) -> tuple[tuple[Gpu, Any],
     """Return the driver's GPUs that nvidia-smi omits despite exit status 0, because they failed to initialize."""
     if all(normalize_pci_address(name) in listed for name in host.names(driver.GPUS) if normalize_pci_address(name)):
         return ()
-    missing = [gpu for gpu in _gpus_from_proc(host) if gpu.pci not in listed]
+    missing = [gpu for gpu in _gpus_from_proc(host) if gpu.pci not in listed and not is_drained(host, gpu.pci)]
     reason = "is bound to the driver, but nvidia-smi does not list it. Check the kernel log for NVRM and Xid errors."
     return tuple(
         (gpu._replace(index=-1), Unknown(StepFailed(f"GPU {gpu.pci} ({gpu.name or 'unknown'}) {reason}")))

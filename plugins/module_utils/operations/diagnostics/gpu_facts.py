@@ -28,7 +28,7 @@ from ...nvidia.mig.model import ComputeInstance, GpuInstance, describe_layout
 from ...nvidia.mig.probe import Tables, device_uuids
 from ...nvidia.mps import served_gpus
 from ...nvidia.smi.client import ComputeApp, listed_gpus
-from ...nvidia.smi.per_gpu import Row, Rows, has_driver
+from ...nvidia.smi.per_gpu import Row, Rows, has_driver, mig_mode
 from ...system.container_runtime import installed, versions
 from ...tenants.account import read_tenants
 from ...tenants.model import HOLDS, Kind, Tenant, ids_of
@@ -184,16 +184,6 @@ def _is_mig_enabled(row: Row) -> bool:
         return mig_mode(row) == "enabled"
     except BcdError:  # reported with the GPU's own facts
         return False
-
-
-def mig_mode(row: Row) -> str:
-    """Return "enabled", "disabled", or "" for a GPU without MIG. Raises StepFailed if nvidia-smi shows an error."""
-    shown = row["mig.mode.current"]
-    if shown in ("Enabled", "Disabled"):
-        return shown.lower()
-    if shown in ("[N/A]", "[Not Supported]"):
-        return ""
-    raise StepFailed(f"nvidia-smi reports {shown} for this GPU. Check the kernel log.")
 
 
 def _layout_facts(

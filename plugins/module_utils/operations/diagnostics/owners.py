@@ -12,9 +12,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from ...formats.pci_address import normalize_pci_address
-from ...health.verdicts import IGNORE, LOST
+from ...health.verdicts import CANNOT_COMPUTE, IGNORE, LOST
 from ...nvidia.gpu import Gpu, is_gpu, is_slot, parent_gpu
 from ...tenants.model import NO_JOB, Kind, Tenant, ids_of, overlaps, part_of, possible_ids
+from ..health.text import DRIVER_FAULT
 
 Facts = Mapping[str, Any]
 
@@ -56,7 +57,8 @@ def with_owners(
 
     def describe(facts: Facts, gpu: Gpu, is_listed: bool) -> dict[str, Any]:
         owners = None if tenants is None else _owners(gpu, (*listed, *unlisted), tenants)
-        return {**facts, "owners": owners, **_health_facts(facts, gpu, health, is_listed)}
+        is_passed_through = not is_listed and any(owner["kind"] == Kind.VFIO.value for owner in owners or ())
+        return {**facts, "owners": owners, **_health_facts(facts, gpu, health, is_listed, is_passed_through)}
 
     described = None
     if gpus is not None:
@@ -69,8 +71,10 @@ def _listed_gpu(facts: Facts) -> Gpu:
     return Gpu(0, uuid, facts["pci"] or "", "")
 
 
-def _health_facts(facts: Facts, gpu: Gpu, health: Facts, is_listed: bool) -> dict[str, Any]:
+def _health_facts(facts: Facts, gpu: Gpu, health: Facts, is_listed: bool, is_passed_through: bool) -> dict[str, Any]:
     problems = [finding["code"] for finding in _fatal(health) if _address(finding["pci"]) == _address(gpu.pci)]
+    if not is_passed_through and {"", _address(gpu.pci)}.intersection(health.get(DRIVER_FAULT, ())):
+        problems.append(CANNOT_COMPUTE)
     if problems:
         return {"health": SICK, "problems": list(dict.fromkeys(problems))}
     if is_listed and facts["mig_mode"] is None and facts["mig_devices"] is None:

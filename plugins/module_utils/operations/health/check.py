@@ -8,7 +8,7 @@ The module gpu_health, a whole section and the agent all run this check.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ...converge.result import error_result, with_warnings
@@ -16,17 +16,17 @@ from ...converge.session import NO_ROOT, condition_journal, needs_helper, open_h
 from ...engine.host import Host
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotKnownYet, Refused, StepFailed
-from ...health.assessment import Health, assess, cleared_by_user, is_monitored
-from ...health.driver_fault import read_driver_fault
-from ...health.record import read_record, save_record
-from ...health.verdicts import IGNORE, REBOOT, RESET, VERDICTS
+from ...health.assessment import Health, assess, cleared_by_user, is_assessed, is_monitored
+from ...health.record import Finding, read_record, save_record
+from ...health.retest import with_due_tests
+from ...health.verdicts import IGNORE, REBOOT, VERDICTS
 from ...nvidia.driver import driver_gpus
 from ...nvidia.gpu import EVERY_GPU, Gpu, describe_unmatched, matches, parse_selects
 from ...nvidia.pci import with_pci_ids
 from ..helper_client.client import call_helper
 from .pools import IN_INVENTORY, describe_capped
 from .quarantine import Quarantine, has_marks, service_outcomes, update_quarantine
-from .text import DRIVER_FAULT, cannot_compute, describe_finding, format_health
+from .text import AWAITED_LEVEL, DRIVER_FAULT, cannot_compute, describe_finding, format_health
 
 NAME = "gpu-health"
 CLEAR_NEEDS_ROOT = "Only root can clear findings; the helper cannot. Set become: true for this task."
@@ -59,7 +59,7 @@ def health_result(
                 raise StepFailed(NO_ROOT)
             if not may_lower and expected_gpus is not None and expected_gpus < read_record(host).expected:
                 raise StepFailed(LOWER_NEEDS_ROOT, retryable=False)
-            assessed = assess(host, expected_gpus)
+            assessed = with_due_tests(host, assess(host, expected_gpus))
             record = cleared_by_user(assessed, _addresses(clear, assessed, host))
             health = assessed._replace(record=record._replace(monitored=True))
             result = _save_and_act(health, host, records, may_cordon)
@@ -109,9 +109,9 @@ def failure_message(result: Mapping[str, Any], fail_on: str) -> str:
     return " ".join((*failing, result.get("msg", ""))).strip()
 
 
-def current_health(predicted: Host) -> dict[str, Any] | None:
-    """Return the result that a pass would have now, or None if the host is not monitored."""
-    result = check_in_pass(predicted, StateFiles(predicted))
+def current_health(predicted: Host, is_due: Callable[[Host], bool] = is_assessed) -> dict[str, Any] | None:
+    """Return the result that a check would have now, or None if the host is not `is_due` for one."""
+    result = check_in_pass(predicted, StateFiles(predicted), is_due)
     return result and {**result, "changed": False}
 
 
@@ -120,11 +120,13 @@ def check_host(predicted: Host) -> dict[str, Any]:
     return _save_and_act(assess(predicted), predicted, StateFiles(predicted))
 
 
-def check_in_pass(host: Host, records: StateFiles) -> dict[str, Any] | None:
-    """Check a monitored host as part of a pass, and return None for any other. An error never fails the pass."""
+def check_in_pass(
+    host: Host, records: StateFiles, is_due: Callable[[Host], bool] = is_monitored
+) -> dict[str, Any] | None:
+    """Check a host that `is_due` as part of a pass, and return None for any other. An error never fails the pass."""
     try:
-        if is_monitored(host):
-            return _save_and_act(assess(host), host, records)
+        if is_due(host):
+            return _save_and_act(with_due_tests(host, assess(host)), host, records)
         if has_marks(host):  # monitoring was turned off
             return _result(Health(), update_quarantine(Health(), host, records))
     except NotKnownYet:  # check mode without root
@@ -147,19 +149,17 @@ def _save_and_act(health: Health, host: Host, records: StateFiles, may_cordon: b
             notes += journal.observe_units(service_outcomes(host), is_whole=False)
         quarantine = quarantine._replace(notes=(*quarantine.notes, *dict.fromkeys(notes)))
     quarantine = quarantine._replace(error=f"{unsaved} {quarantine.error}".strip())
-    outranks_driver = any(finding.verdict != RESET for finding in health.fatal)
-    driver_fault = "" if outranks_driver else read_driver_fault(host)  # a lost GPU can make each query hang
-    return _result(health, quarantine, driver_fault=driver_fault)
+    return _result(health, quarantine)
 
 
-def _result(health: Health, quarantine: Quarantine, known: bool = True, driver_fault: str = "") -> dict[str, Any]:
+def _result(health: Health, quarantine: Quarantine, known: bool = True) -> dict[str, Any]:
     findings = health.findings
-    notes = [driver_fault] if driver_fault and driver_fault not in health.errors else []
+    notes = [health.fault] if health.fault and health.fault not in health.errors else []
     return {
         "changed": quarantine.changed,
-        "healthy": not (health.fatal or driver_fault) if known else None,
+        "healthy": not health.against_work if known else None,
         "verdict": findings[0].verdict if findings else IGNORE,
-        "findings": [{key: getattr(finding, key) for key in FINDING_KEYS} for finding in findings],
+        "findings": [*map(_finding_result, findings)],
         "events": [{"code": it.code, "pci": it.pci, "message": it.message} for it in health.events[-MAX_EVENTS:]],
         "conditions": [condition._asdict() for condition in health.conditions],
         "unreadable": list(health.errors),
@@ -170,5 +170,10 @@ def _result(health: Health, quarantine: Quarantine, known: bool = True, driver_f
         "steps": [{"action": it.action, "disruption": it.disruption, "done": it.done} for it in quarantine.steps],
         "notes": [*notes, *quarantine.notes],
         "error": quarantine.error,
-        **({DRIVER_FAULT: True} if driver_fault and health.fatal else {}),
+        **({DRIVER_FAULT: [fault.pci for fault in health.record.faults]} if health.fault else {}),
     }
+
+
+def _finding_result(finding: Finding) -> dict[str, Any]:
+    awaited = {AWAITED_LEVEL: finding.level} if finding.awaits_test else {}
+    return {**{key: getattr(finding, key) for key in FINDING_KEYS}, **awaited}

@@ -10,9 +10,10 @@ from typing import Any
 
 from ...health.description import describe
 from ...health.record import Finding
-from ...health.verdicts import IGNORE
+from ...health.verdicts import IGNORE, RESIZED
 
-DRIVER_FAULT = "_driver_fault"  # a private key of the result, for a fault that `healthy` cannot show beside a finding
+DRIVER_FAULT = "_driver_fault"  # a private key of the result: the addresses on which CUDA fails, or "" for all
+AWAITED_LEVEL = "_awaited_level"  # a private key of a finding that awaits its test: DCGM's level, or 0
 
 
 def format_health(result: Mapping[str, Any]) -> list[str]:
@@ -33,12 +34,16 @@ def health_warnings(result: Mapping[str, Any] | None) -> list[str]:
         return []
     errors = [f"The GPU health check is incomplete. {result['error']}"] if result["error"] else []
     conditions = [f"{condition['type']}: {condition['message']}" for condition in result["conditions"]]
-    return [*conditions, *filter(None, (result.get("capped"),)), *errors]
+    resized = [describe_finding(finding) for finding in result["findings"] if finding["code"] == RESIZED]
+    return [*conditions, *resized, *filter(None, (result.get("capped"),)), *errors]
 
 
 def describe_finding(finding: Mapping[str, Any]) -> str:
     """Describe one entry of a result's `findings`."""
-    return describe(Finding(boot_id="", **{key: finding[key] for key in Finding._fields if key in finding}))
+    fields = {key: finding[key] for key in Finding._fields if key in finding}
+    return describe(
+        Finding(boot_id="" if AWAITED_LEVEL in finding else "any", level=finding.get(AWAITED_LEVEL, 0), **fields)
+    )
 
 
 def cannot_compute(result: Mapping[str, Any]) -> bool:

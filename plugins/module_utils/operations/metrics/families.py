@@ -16,7 +16,7 @@ from ...engine.state_format import PATCH_WATCH
 from ...errors import BcdError, StepFailed
 from ...health.assessment import is_monitored
 from ...health.cap import read_marker
-from ...health.record import open_findings, read_record
+from ...health.record import Record, open_findings, read_record
 from ...installation import VERSION
 from ...nvidia import pci
 from ...nvidia.console_cards import read_undriven_console
@@ -144,7 +144,8 @@ def _holds(host: Host) -> Iterator[Family]:
 
 def _health(host: Host) -> Iterator[Family]:
     monitored = is_monitored(host)
-    findings = open_findings(read_record(host)) if monitored else ()
+    record = read_record(host) if monitored else Record()
+    findings = (*open_findings(record), *record.faults)
     series = sorted({(it.pci, it.uuid, it.code, it.verdict) for it in findings})
     yield Family("bcd_gpu_health_monitored", "Whether passes check the GPUs' health.", [({}, int(monitored))])
     capped = monitored and bool(read_marker(host).capped)

@@ -26,7 +26,8 @@ from ...engine.plan import Unit
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...engine.state_format import HEALTH_CORDON, HEALTH_RECORD, QUARANTINE, ROLLOUT_PLAN, UNVERIFIED_RECORD
-from ...errors import BcdError, Refused, StaleGeneration
+from ...engine.unit_names import GPU_UNITS, NVIDIA_DRIVER
+from ...errors import BcdError, NotKnownYet, Refused, StaleGeneration
 from ...trust.config import HEALTH_TABLE
 from .boot_check import boot_conditions, postpone_reboot
 from .features import export_if_configured, may_use, obeying_rollout, protect_holds, refresh_holds, with_slurm
@@ -205,11 +206,27 @@ def _with_rollout(finished: SectionRun, host: Host, plans: bool) -> SectionRun:
 
 
 def _with_health(finished: SectionRun, host: Host, records: StateFiles) -> SectionRun:
-    """Add the health check of a host that is monitored, or that an earlier check may have cordoned."""
-    if not may_use(host, HEALTH_TABLE, (HEALTH_RECORD, HEALTH_CORDON, QUARANTINE)):
+    """Add the health check of a host that is monitored, has lost a GPU, or that an earlier check may have cordoned."""
+    manages_gpus = any(outcome.unit in (NVIDIA_DRIVER, *GPU_UNITS) for outcome in finished.outcomes)
+    if not (may_use(host, HEALTH_TABLE, (HEALTH_CORDON, QUARANTINE)) or _needs_health_check(host, manages_gpus)):
         return finished
+    from ...health.assessment import is_assessed
     from ..health.check import check_in_pass
     from ..health.text import health_warnings
 
-    health = check_in_pass(host, records)
+    health = check_in_pass(host, records, is_assessed)
     return finished._replace(health=health, warnings=(*finished.warnings, *health_warnings(health)))
+
+
+def _needs_health_check(host: Host, manages_gpus: bool) -> bool:
+    """Record the GPUs on the way. A healthy host that is not monitored runs no program for this."""
+    try:
+        if not (manages_gpus or host.exists(HEALTH_RECORD)):
+            return False
+        from ...health.inventory import note_gpus
+        from ...health.record import read_record
+
+        record = read_record(host)
+        return record.monitored or record.has_problems or (manages_gpus and note_gpus(host))
+    except (BcdError, NotKnownYet):  # which the check reports
+        return True

@@ -118,7 +118,7 @@ def _update_health(host: Host, reset: Sequence[Gpu]) -> list[str]:
     """Save the findings before a reset, or clear those of the GPUs after it. Return an error as a note."""
     try:
         addresses = {normalize_pci_address(gpu.pci) or gpu.pci for gpu in reset}
-        save_record(host, cleared_by_reset(read_record(host), addresses) if reset else assess(host).record)
+        save_record(host, cleared_by_reset(read_record(host), addresses, host.time()) if reset else assess(host).record)
     except StepFailed as error:
         return [f"The health findings were not updated. {error.message}"]
     return []

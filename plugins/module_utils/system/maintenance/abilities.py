@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from ...engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, K8S_JOIN, MIG_LAYOUT, VFIO
 
-DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS, SERVERS = KINDS = (
+DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS, SERVERS, SPEED = KINDS = (
     "devices",
     "fabric",
     "resources",
@@ -22,12 +22,15 @@ DEVICES, FABRIC, RESOURCES, SLURM, HOLDS, CLIENTS, UNITS, MOUNTS, RDMA, GUESTS, 
     "rdma",
     "guests",
     "servers",
+    "speed",
 )
 STOPPED_BY = {
     "service nvidia-persistenced.service": GPU_SETTINGS,
     "service nvidia-fabricmanager.service": FABRIC_MANAGER,
 }
 CHECK_PLUGIN = "Check the pod of the device plugin or DRA driver on this Node."
+SPEED_UNITS = {"memory": "GB/s", "arithmetic": "GFLOPS"}
+Speeds = Mapping[str, Mapping[str, int]]  # of the CUDA test: by device, and by those names
 SHAPE = {
     **dict.fromkeys(("gpus", "passed_through", "joined"), int),
     **{name: {str: int} for name in ("mig", "node", "kubelet", "dra", "slurm")},
@@ -37,6 +40,9 @@ SHAPE = {
     "active_ports": ({str: str}, None),
     "inactive_ports": ([str], None),
     "control": ([str], None),
+    "rates": ({str: int}, None),
+    "lanes": ({str: int}, None),
+    "slowdowns": ({str: str}, None),
 }
 
 
@@ -58,6 +64,9 @@ class Abilities(NamedTuple):
     mounts: Mapping[str, bool] | None = None  # whether each needed mount point is mounted. None if unknown
     active_ports: Mapping[str, str] = {}  # the names of RDMA ports, by adapter and number
     inactive_ports: Sequence[str] = ()
+    rates: Mapping[str, int] = {}  # of the active ports, in Gb/s
+    lanes: Mapping[str, int] = {}  # of each GPU's PCIe link, by UUID
+    slowdowns: Mapping[str, str] = {}  # for each GPU: the description of its hardware slowdown, or ""
     control: Sequence[str] = ()  # the programs of a control node
     is_worker: bool = True  # false only if the host is known to be in no cluster
     errors: Sequence[str] = ()  # of the sources that could not be read, and count as empty
@@ -90,6 +99,7 @@ def find_losses(before: Abilities, after: Abilities, units: Collection[str] = ()
             yield Loss(
                 CLIENTS, f"{program} ran on this control node before, and is down now.", f"Check {program}'s log."
             )
+    yield from _slower_gpus(before, after)
     has_moved = VFIO in units and after.passed_through != before.passed_through
     has_new_devices = has_moved or (MIG_LAYOUT in units and _layout(after) != _layout(before))
     # libvirt moves a GPU to vfio-pci and back with its guest, so only the sum lasts.
@@ -123,6 +133,30 @@ def lost_mounts_and_ports(before: Abilities, after: Abilities) -> Iterator[Loss]
     if ports := _lost_ports(before, after):
         advice = "Check their driver, their links and the subnet manager."
         yield Loss(RDMA, f"RDMA ports are no longer active: {', '.join(ports)}.", advice)
+    for port, had in before.rates.items():
+        if after.rates.get(port, had) < had:
+            message = f"RDMA port {after.active_ports[port]} ran at {had} Gb/s, and now runs at {after.rates[port]}."
+            yield Loss(RDMA, message, "Check its cable, its transceivers and its switch port.")
+
+
+def _slower_gpus(before: Abilities, after: Abilities) -> Iterator[Loss]:
+    for gpu, had in before.lanes.items():
+        if after.lanes.get(gpu, had) < had:
+            message = f"{gpu} had {had} PCIe lanes, and now has {after.lanes[gpu]}."
+            yield Loss(SPEED, message, "Power the host off and on. If the link stays narrow, reseat the GPU.")
+    for gpu, slowdown in after.slowdowns.items():
+        if slowdown and before.slowdowns.get(gpu) == "":
+            message = f"{gpu} had no slowdown, and now has one that lasts. {slowdown}"
+            yield Loss(SPEED, message, "Check the host's fans and power supplies.")
+
+
+def slower_tests(before: Speeds, after: Speeds) -> Iterator[Loss]:
+    """Yield each device that has lost half of its speed. Heat and the host's other work explain less than that."""
+    for device, speeds in after.items():
+        for name, speed in speeds.items():
+            if 2 * speed < (had := before.get(device, {}).get(name, 0)):
+                message = f"The {name} of {device} reached {had} {SPEED_UNITS[name]}, and now reaches {speed}."
+                yield Loss(SPEED, message, "Check its clocks and its power limit with nvidia-smi -q.")
 
 
 def lost_mounts(before: Abilities, mounts: Mapping[str, bool] | None) -> list[str]:

@@ -67,6 +67,7 @@ class Symptom(NamedTuple):
     pci: str
     code: str
     verdict: str
+    is_of_test: bool = False
 
 
 class Records(NamedTuple):
@@ -285,5 +286,8 @@ class Maintenance(NamedTuple):
         return address in self.gpus
 
     def _is_new(self, symptom: Symptom) -> bool:
+        """A test that fails after the work is judged by the verification, and may be the fault of a new driver."""
         record = self.records.unverified
-        return record is not None and f"{symptom.pci} {symptom.code}" not in record["known"]
+        if record is None or symptom.is_of_test:
+            return False
+        return f"{symptom.pci} {symptom.code}" not in record["known"]

@@ -23,6 +23,7 @@ BASELINE_SHAPE = (
     {
         "abilities": abilities.SHAPE,
         "failed": [str],
+        "speeds": ({str: {str: int}}, None),
         "met": ([str], None),
         "units": ({str: STANDING_SHAPE}, None),
         "workloads": ({"containers": {str: bool}, "rootless": [str], "services": [str], "guests": [str]}, None),
@@ -38,6 +39,7 @@ SHAPE = {
     "known": [str],
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
+    "is_degraded": (bool, None),
     "given_up": (str, None),
     "failure": ({"attempt": [str], "at": int, "code": str, "message": str, "fix": (str, None)}, None),
     "ended": ({str: str}, None),
@@ -75,6 +77,7 @@ class _WithUnits(TypedDict, total=False):
     workloads: Workloads
     servers: dict[str, Server]  # by kind and name: "service nginx.service"
     manual_mounts: dict[str, list[str]]  # with the containers and services that use each
+    speeds: abilities.Speeds
     met: list[str]  # the expectations that held: gpu_verify's options `expected_*`, and the checks in its `require`
 
 
@@ -101,6 +104,7 @@ class Failure(_WithFix):
 class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
     takes_holds: bool  # the change is over, and the site's own tasks may bind holds
+    is_degraded: bool  # it has lost something that the work on any of its GPUs may need
     given_up: str  # the ID of the boot in which a GPU was still sick after its reset and its reboot
     failure: Failure
     ended: dict[str, str]  # the `name` and `why` of the work that a pause or a reboot has ended
@@ -123,6 +127,8 @@ def _decode(fields: Fields) -> Unverified:
         record["baseline"] = fields["baseline"]
     if fields.get("takes_holds"):
         record["takes_holds"] = True
+    if fields.get("is_degraded"):
+        record["is_degraded"] = True
     if fields.get("given_up"):
         record["given_up"] = fields["given_up"]
     if fields.get("failure"):
@@ -159,6 +165,11 @@ def forget_services(host: Host, names: Collection[str]) -> None:
     baseline["abilities"]["clients"] = [it for it in baseline["abilities"].get("clients", ()) if it not in titles]
     baseline["servers"] = {title: it for title, it in baseline.get("servers", {}).items() if title not in titles}
     FILE.save(host, record)
+
+
+def speeds_of(result: Mapping[str, Any]) -> abilities.Speeds:
+    """Return the speeds in a result of gpu_verify."""
+    return {device["uuid"]: device["speeds"] for device in result.get("devices", ()) if device.get("speeds")}
 
 
 def failed_tests(result: Mapping[str, Any]) -> dict[str, str]:

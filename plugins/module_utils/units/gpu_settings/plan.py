@@ -14,6 +14,7 @@ from ...engine.step import Effect, Step, run
 from ...engine.unit_names import GPU_SETTINGS as UNIT
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...errors import NotReady, Refused
+from ...formats.pci_address import normalize_pci_address
 from ...nvidia import persistence
 from ...nvidia.boot_service import WANTED_BY, BootService, plan_boot_service
 from ...nvidia.gpu import (
@@ -28,6 +29,7 @@ from ...nvidia.gpu import (
 from ...nvidia.site_commands import LIMIT_OPTION, SiteCommand
 from ...nvidia.smi import client as smi
 from ...nvidia.smi.client import SETTINGS_FIELDS
+from ...nvidia.smi.errors import LOST
 from ...system.systemd.model import UnitFile
 from .settings import ECC, WATTS, Settings, Wanted, check
 
@@ -54,6 +56,11 @@ class ObservedGpu(NamedTuple):
     gpu: Gpu
     readings: GpuReadings
 
+    @property
+    def responds(self) -> bool:
+        """Whether nvidia-smi has answered for it."""
+        return is_known(self.readings) and LOST not in self.readings.limit
+
 
 class State(NamedTuple):
     """The boot service, the host's GPUs in nvidia-smi's order, and those that the vfio unit has taken."""
@@ -62,6 +69,7 @@ class State(NamedTuple):
     gpus: tuple[ObservedGpu, ...] = ()
     taken: tuple[Gpu, ...] = ()
     site_commands: tuple[SiteCommand, ...] = ()
+    known_as_lost: tuple[str, ...] = ()  # the addresses that the health record has, and reports
 
 
 def plan(settings: Settings, observed: State, history: History) -> Plan:
@@ -106,8 +114,12 @@ def _without_persistence(gpus: list[ObservedGpu]) -> list[Gpu]:
 def _plan_gpus(builder: PlanBuilder, settings: Settings, observed: State, history: History) -> None:
     """Plan each GPU's power limit and ECC mode, and wait for the reset that a new mode needs."""
     awaiting_reset = []
-    for gpu, readings in observed.gpus:
+    for each in observed.gpus:
+        gpu, readings = each
         wanted = settings.of(gpu)
+        if not each.responds and normalize_pci_address(gpu.pci) in observed.known_as_lost:
+            builder.warn(f"{UNIT}: GPU {gpu.pci} is lost, and gets its settings when it is back.")
+            continue
         with builder.group(gpu.uuid):
             if wanted.watts is not None:
                 _plan_limit(builder, gpu, readings, wanted.watts)

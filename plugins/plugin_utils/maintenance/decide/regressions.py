@@ -81,10 +81,11 @@ def read_condition(facts: Facts) -> dict[str, Any]:
     nodes = (("Node", facts.node), ("Slurm node", facts.slurm_node))
     gpus = [f"GPU {gpu.pci}" for gpu in facts.nvidia.gpus or () if gpu.index is not None]
     earlier = baseline_of(facts) or Baseline(abilities={}, failed=[])
+    abilities = facts.nvidia.abilities._replace(slowdowns={})  # one probe under load cannot tell whether one lasts
     return {
         "known": list(symptoms(facts)),
         "ready": [*(f"{kind} {node.name}" for kind, node in nodes if node and node.ready), *gpus],
-        "baseline": {**earlier, "abilities": facts.nvidia.abilities.record()},
+        "baseline": {**earlier, "abilities": abilities.record()},
     }
 
 

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from ..model.blocker import Effect, Reason
 from ..model.work import Work, WorkKind
-from .checks import boot, change, history, reboot, reset, running_work, schedulers, section
+from .checks import boot, change, history, reboot, reset, running_work, schedulers, section, unfit
 from .situation import Moment, Situation
 
 
@@ -70,6 +70,7 @@ RULES = (
     Rule("RebootIneffective", STOP_POOL, history.last_reboot_had_no_effect, CHANGE_OR_REBOOT, always=True),
     Rule("GpuStillUnhealthy", FAIL, history.reset_and_reboot_both_failed, WorkKind.RESET),
     Rule("NeedsOtherRun", FAIL, history.unfinished_reset_needs_other_run, WorkKind.RESET),
+    Rule("GpuUnfit", FAIL, unfit.run_leaves_gpu_unfit, WorkKind.REBOOT | WorkKind.RESET, Moment.PREVIEW, always=True),
     # May this run take the host?
     Rule("AwaitsReboot", WAIT, boot.controller_awaits_reboot, WorkKind.REBOOT),
     Rule("CannotRebootController", SKIP, boot.controller_is_unattended, WorkKind.REBOOT),

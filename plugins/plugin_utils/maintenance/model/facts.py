@@ -139,6 +139,7 @@ class Finding(Fact):
     uuid: str = ""
     pci: str = ""
     message: str = ""
+    is_of_test: bool = False
 
 
 @dataclass(frozen=True)
@@ -203,6 +204,7 @@ class NvidiaFacts(NamedTuple):
     mig_returns: bool | None = None  # after a boot; None without MIG devices
     # Only in a probe with `health`
     findings: tuple[Finding, ...] | None = None
+    driver_fault: str = ""  # why CUDA cannot use GPUs that may be healthy
     abilities: Abilities = Abilities()
     unusable: Mapping[str, str] | None = None
     fragile_cdi_specs: Sequence[str] = ()  # those that an update of the system may outdate for good
@@ -309,7 +311,7 @@ class Facts(NamedTuple):
             patch=self.stored.patch,
             unverified=self.stored.unverified,
             has_open_reset=self.stored.has_open_reset,
-            symptoms=[Symptom(found.pci, found.code, found.verdict) for found in self.nvidia.findings or ()],
+            symptoms=[Symptom(it.pci, it.code, it.verdict, it.is_of_test) for it in self.nvidia.findings or ()],
             has_mismatch=self.nvidia.driver.has_mismatch,
             kept_drain=self.stored.kept_drain,
             is_kept_out=cordoned_by == "us" or "maintenance" in purposes,

@@ -45,6 +45,7 @@ class Outcome(NamedTuple):
     update_warnings: str = ""
     not_back: str = ""
     gpu_failures: str = ""  # which it had before the work
+    unfit: str = ""  # why its GPUs fail the run, which says nothing about the pool
     reloaded: Sequence[str] = ()  # the containers of proxies
     started_over: Sequence[str] = ()  # programs
 

@@ -102,6 +102,7 @@ def _nvidia(values: Result) -> NvidiaFacts:
         tuning_files=values.get("tuning_files") or (),
         mig_returns=values.get("mig_returns"),
         findings=Finding.parse_list(values.get("findings")),
+        driver_fault=values.get("driver_fault") or "",
         abilities=to_abilities(values.get("abilities")),
         unusable=values.get("unusable"),
         fragile_cdi_specs=values.get("fragile_cdi_specs") or (),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from ....module_utils.system.maintenance.pool_notes import WORKER
-from ..model.blocker import ROLLOUT_FAILED, Blocker, Effect
+from ..model.blocker import GPU_UNFIT, ROLLOUT_FAILED, Blocker, Effect
 from ..model.budget import Limit
 from ..model.outcome import ROLL_BACK, UNCORDON, VERIFY, WORK, Operation
 from ..model.work import UnfinishedWork
@@ -88,6 +88,11 @@ class Member(NamedTuple):
     def has_error(self) -> bool:
         """Whether the host's blocker counts even if nothing is due on it."""
         return self.effect is Effect.STOP_POOL or not self.is_probed
+
+    @property
+    def is_unfit(self) -> bool:
+        """Whether the host fails for a GPU that this run does not help."""
+        return self.blocker is not None and self.blocker.code == GPU_UNFIT
 
     @property
     def is_skipped_unreachable(self) -> bool:

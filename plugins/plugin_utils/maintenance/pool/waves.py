@@ -96,7 +96,7 @@ def _assign_operations(
             advice = EMPTY_IT if allows_exempt and member.is_stranded else ""
             plan.blockers[member.host] = of_pool.with_fix(advice)
             operation = UNCORDON if member.unfinished_work.needs_release else None
-        elif member.blocker and (member.is_due or member.has_error or member.effect is Effect.ABORT):
+        elif member.blocker and (member.is_due or member.has_error or member.is_unfit or member.effect is Effect.ABORT):
             plan.blockers[member.host] = member.blocker
         if operation:
             operations[member.host] = operation

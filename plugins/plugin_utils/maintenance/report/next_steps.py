@@ -203,8 +203,7 @@ class NextSteps:
         summary = self.summary
         steps = []
         if due := summary.notes.get(NEEDS_REQUEST, {}).keys() - summary.next_runs.keys():
-            playbook = REBOOT if self.playbook == RESET else self.playbook
-            command = self._command(playbook, [IF_NEEDED], sorted(due))
+            command = self._command(self.playbook, [IF_NEEDED], sorted(due))
             steps.append(f"to reboot the hosts that need it, {self._reboot_lead(due)} {command}")
         if hosts := list(summary.notes.get(NEEDS_SPEC, ())):
             steps.append(f"for {first_names(hosts)}, run the rollout with their NodeSpecs.")

@@ -19,7 +19,7 @@ from ...sentences import sentences
 from ..decide.availability import borrowed_drain
 from ..decide.occupancy import Occupancy
 from ..decide.regressions import subjects_of
-from ..decide.work.reboot import awaited_units, reboot_causes
+from ..decide.work.reboot import DRIVER_CAUSE, HEALTH_CAUSE, awaited_units, reboot_causes
 from ..model.facts import Facts
 from ..model.work import Reboot, Work, WorkKind
 from .lines import (
@@ -114,6 +114,6 @@ def _notes(facts: Facts, reboot: Reboot) -> dict[str, str]:
         return notes
     if problems := facts.boot.next.problems:
         notes[BROKEN_BOOT] = sentences(*problems.values())
-    elif causes := reboot_causes(facts):
+    elif (causes := reboot_causes(facts)) and causes.keys().isdisjoint((DRIVER_CAUSE, HEALTH_CAUSE)):  # those fail it
         notes[NEEDS_REQUEST] = sentences(*causes.values())
     return notes

@@ -9,10 +9,9 @@ from ....module_utils.tenants.model import describe
 from ...sentences import sentences
 from ..decide.occupancy import Occupancy
 from ..decide.work.pause import plan_pause
-from ..decide.work.reboot import HEALTH_CAUSE, reboot_causes
 from ..decide.work.reset import findings_for_reboot, idle_clients, may_reboot_for_reset, reset_users
 from ..model.work import Work, WorkKind
-from .lines import NEEDS_REQUEST, HostPreview
+from .lines import HostPreview
 from .units import MAY_REBOOT, following_line, pending_line, restore_line
 from .workloads import label_warning, workload_lines
 
@@ -39,5 +38,4 @@ def preview_reset(occupancy: Occupancy, work: Work) -> HostPreview:
     if may_reboot or facts.maintenance.has_rebooted:
         lines.append(following_line(facts))
     lines += [pending_line(facts.boot), restore_line(facts.stored.applied)]
-    cause = "" if work.is_due else reboot_causes(facts).get(HEALTH_CAUSE)
-    return HostPreview(lines, label_warning(facts), notes={NEEDS_REQUEST: cause} if cause else {})
+    return HostPreview(lines, label_warning(facts))

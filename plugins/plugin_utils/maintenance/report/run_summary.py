@@ -15,6 +15,7 @@ from ....module_utils.system.maintenance.updates import describe_left_out, inten
 from ..decide.skips import SkipPolicy
 from ..model.blocker import (
     CANARY_FAILED,
+    GPU_UNFIT,
     JOBS_RUNNING,
     NO_LONGER_DUE,
     PACKAGES_UNAVAILABLE,
@@ -189,6 +190,8 @@ def count_outcomes(
     for host, outcome in summary.outcomes.items():
         if outcome.blocker:
             summary.add_blocker(host, outcome.blocker)
+        elif outcome.unfit:
+            summary.add_blocker(host, Blocker(GPU_UNFIT, Effect.FAIL, outcome.unfit, "Run doctor on it."))
         if outcome.blocker is None or outcome.is_verified:
             if plan.operations[host] == WORK:
                 summary.changed.append(host)

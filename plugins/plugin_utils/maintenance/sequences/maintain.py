@@ -100,7 +100,8 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
         outcome = outcome._replace(updated=updated, update_warnings=" ".join(updates["warnings"]))
     return outcome._replace(
         not_back=context.losses.describe(),
-        gpu_failures=sentences(*context.gpu_test.failures),
+        gpu_failures=sentences(*dict.fromkeys(context.gpu_test.failures)),
+        unfit=context.gpu_test.unfit,
         reloaded=sorted(context.pause.reloaded),
         started_over=sorted(context.pause.started_over),
     )

@@ -51,13 +51,15 @@ def record_baseline(context: Context, units: Collection[str]) -> Baseline:
     has_rebooted = earlier and earlier["boot_id"] != start.boot.id
     is_untouched = start.stored.rollout.phase not in phases.MID_CHANGE and not has_rebooted
     workloads = context.options.workloads
-    return context.host.save_baseline(
+    baseline = context.host.save_baseline(
         tests_gpus=context.options.verification.verify_gpus and is_untouched,
         spared=[*context.work.reset.gpus, *(finding.pci for finding in start.nvidia.findings or ())],
         units=in_order(set(units) - {NVIDIA_DRIVER}) if is_untouched else [],
         gpu_test=dict(context.options.gpu_test),
         declarations={"servers": list(workloads.servers), "jobs": list(workloads.jobs)},
     )
+    context.gpu_test.speeds_before = baseline.get("speeds") or {}
+    return baseline
 
 
 def _earlier_record(context: Context) -> Unverified | None:

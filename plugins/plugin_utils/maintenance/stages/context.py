@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from functools import partial, reduce
 
+from ....module_utils.system.maintenance.abilities import Speeds
 from ....module_utils.system.maintenance.paused import Work as UserWork
 from ....module_utils.system.maintenance.state import Need
 from ....module_utils.system.maintenance.updates import Updates
@@ -49,6 +50,9 @@ class GpuTest:
 
     failures: list[str] = field(default_factory=list)
     has_no_working_gpu: bool = False
+    failing: set[str | None] = field(default_factory=set)  # the addresses of the GPUs that fail it
+    unfit: str = ""  # why the host fails the run all the same
+    speeds_before: Speeds = field(default_factory=dict)  # those of a baseline that this run has recorded
 
 
 @dataclass

@@ -9,11 +9,14 @@ from collections.abc import Collection, Mapping
 from functools import partial
 from typing import Any
 
-from ....module_utils.engine.unit_names import FABRIC_MANAGER, NVIDIA_DRIVER
+from ....module_utils.engine.unit_names import FABRIC_MANAGER, GPU_SETTINGS, GPU_SHARING, MIG_LAYOUT, NVIDIA_DRIVER
 from ....module_utils.formats.option_names import rename_options
-from ....module_utils.system.maintenance.abilities import to_abilities
+from ....module_utils.formats.pci_address import normalize_pci_address
+from ....module_utils.health.verdicts import DCGM_FAILED
+from ....module_utils.limits import STRESS_LEVEL
+from ....module_utils.system.maintenance.abilities import SPEED, Loss, Speeds, slower_tests, to_abilities
 from ....module_utils.system.maintenance.state import REBOOTING
-from ....module_utils.system.maintenance.unverified import Baseline, failed_tests
+from ....module_utils.system.maintenance.unverified import Baseline, failed_tests, speeds_of
 from ..decide.canary_state import has_failed_patch
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
 from ..decide.remedies import advise
@@ -32,10 +35,13 @@ EXPECTATIONS = ("expected_gpus", "expected_rdma_ports", "expected_rdma_rate", "r
 AS_BEFORE = "Warning, as before the change: "
 
 
-def run_gpu_test(context: Context) -> None:
-    """Test all GPUs of an idle host, or the free ones of any other. Raises Stop for a new failure."""
+def run_gpu_test(context: Context, units: Collection[str] = ()) -> list[Loss]:
+    """Test all GPUs of an idle host, or the free ones of any other, and return the speed that they have lost.
+
+    `units` have changed beside those of the work. Raises Stop for a new failure.
+    """
     if not context.options.verification.verify_gpus:
-        return
+        return []
     host = context.host
     if context.start.nvidia.gpus != ():
         host.say("Testing the GPUs")
@@ -44,7 +50,8 @@ def run_gpu_test(context: Context) -> None:
     given = _test_options(context.options, is_idle=is_idle)
     if context.options.playbook in REBOOTING and _has_expectations(given):
         given = _without_unmet_expectations(context, given)
-    attempt = partial(_attempt, context, given, started=host.clock(), is_idle=is_idle)
+    before = _speeds_before(context, units)
+    attempt = partial(_attempt, context, given, before, started=host.clock(), is_idle=is_idle)
     timeout = max(VALIDATOR_SECONDS, context.options.verification.ready_timeout)
     result = host.poll(attempt, lambda tested: tested["summary"] if tested.get("is_early") else "", timeout)
 
@@ -59,9 +66,30 @@ def run_gpu_test(context: Context) -> None:
     stop_if(Reason(problem, fix), GPU_TEST_FAILED)
     statuses = {device["status"] for device in result.get("devices", ())}
     context.gpu_test.failures = list(failed_tests(result).values()) if statuses or context.start.nvidia.gpus else []
+    untested = [check["message"] for check in result.get("checks", ()) if check["check"] == "health"]
+    context.gpu_test.failures += untested
+    context.gpu_test.unfit = "The reset cannot be verified." if untested and context.work.reset.gpus else ""
     context.gpu_test.has_no_working_gpu = "failed" in statuses and "passed" not in statuses
+    context.gpu_test.failing = _failing_gpus(result) if "msg" in result else set()
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         host.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
+    return list(slower_tests(before, speeds_of(result)))
+
+
+def _failing_gpus(result: Result) -> set[str | None]:
+    """Return the addresses of the GPUs on which a device has failed, and none has passed."""
+    devices = [(device["status"], normalize_pci_address(device["pci"])) for device in result.get("devices", ())]
+    return {pci for status, pci in devices if status == "failed" and ("passed", pci) not in devices}
+
+
+def _speeds_before(context: Context, units: Collection[str]) -> Speeds:
+    """Return the speeds that the GPUs have to keep. A lower power limit, or a share of a GPU, is slower on purpose."""
+    work = context.work
+    changed = {*units, *subjects_of(context.start), *work.change.changing, *work.reboot.units}
+    if changed & {GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING} or SPEED in context.options.verification.ignore_lost:
+        return {}
+    earlier = baseline_of(context.start)
+    return context.gpu_test.speeds_before or (earlier and earlier.get("speeds")) or {}
 
 
 def _has_expectations(given: Mapping[str, Any]) -> bool:
@@ -82,10 +110,13 @@ def _without_unmet_expectations(context: Context, given: Mapping[str, Any]) -> d
     return kept
 
 
-def _attempt(context: Context, given: Mapping[str, Any], *, started: float, is_idle: bool) -> Result:
+def _attempt(context: Context, given: Mapping[str, Any], before: Speeds, *, started: float, is_idle: bool) -> Result:
     """Return gpu_verify's result. It has not `failed` for an old failure, and `is_early` on a starting host."""
     host = context.host
-    result = host.module("gpu_verify", **given)
+    result = _test(context, given, is_idle=is_idle)
+    has_time = host.clock() < started + context.options.verification.ready_timeout
+    if has_time and (slower := next(slower_tests(before, speeds_of(result)), None)):  # it may be hot for a moment
+        return {**result, "summary": slower.message, "is_early": True}
     may_have_validator = is_idle and context.cordons and host.clock() < started + VALIDATOR_SECONDS
     if result.get("state") == "untested" and may_have_validator:
         return {**result, "is_early": True}
@@ -96,15 +127,27 @@ def _attempt(context: Context, given: Mapping[str, Any], *, started: float, is_i
         return {**result, "failed": False}
     # A host answers early in its boot.
     may_be_starting = WorkKind.REBOOT in context.work.kinds or _awaits_fabric(result, facts)
-    return {
-        **result,
-        "is_early": may_be_starting and host.clock() < started + context.options.verification.ready_timeout,
-    }
+    return {**result, "is_early": may_be_starting and has_time}
+
+
+def _test(context: Context, given: Mapping[str, Any], *, is_idle: bool) -> Result:
+    """After a reboot, workloads may be back. DCGM then runs only if the CUDA test has found all GPUs free."""
+    result = context.host.module("gpu_verify", **given)
+    level = context.options.gpu_test.get("dcgm_level")
+    if is_idle or not (level and context.work.needs_drain):
+        return result
+    statuses = {device["status"] for device in result.get("devices", ()) if device["uuid"]}
+    if statuses == {"passed"} or (level < STRESS_LEVEL and statuses):
+        return context.host.module("gpu_verify", **{**given, "dcgm_level": level})
+    if "not_tested" in statuses:
+        warning = {"check": "dcgm", "status": "warning", "message": f"Level {level} was not run: a GPU is in use."}
+        return {**result, "checks": [*result["checks"], warning]}
+    return result
 
 
 def _test_options(options: Options, *, is_idle: bool) -> dict[str, Any]:
     """Return the options of gpu_verify. A GPU that may be in use does not fail the host for being untested."""
-    given = dict(options.gpu_test)
+    given = {**options.gpu_test, "skip": [*options.gpu_test.get("skip", ()), "health"]}  # the facts have the findings
     if not is_idle:
         given["dcgm_level"] = 0
         if given.get("fail_on") != "never":
@@ -122,6 +165,8 @@ def _failed_before(context: Context, given: Mapping[str, Any], result: Result, f
     has_working_gpu = any(device["status"] == "passed" for device in result["devices"])
     if not facts.is_probed or (is_for_driver and not has_working_gpu):
         return False
+    if facts.nvidia.driver_fault and not (result["devices"] or context.options.boot.without_driver):
+        return False  # its kernel may have no module, and the next host would get that kernel
     baseline = baseline_of(facts)
     had_driver = baseline is not None and baseline["abilities"]["gpus"]
     expects_gpus = had_driver or facts.nvidia.driver.library or result["devices"] or _has_expectations(given)
@@ -138,9 +183,16 @@ def _are_known_failures(tests: Collection[str], baseline: Baseline, facts: Facts
     sick = {finding.pci for finding in facts.nvidia.findings or () if f"{finding.pci} {finding.code}" in known}
     for name in tests:
         gpu = name.partition(" ")[0]
+        if gpu == "dcgm" and _has_only_known_dcgm_findings(facts, known):  # no baseline runs DCGM
+            continue
         if gpu in subjects_of(facts) or not (name in baseline["failed"] or gpu in sick):
             return False
     return True
+
+
+def _has_only_known_dcgm_findings(facts: Facts, known: Collection[str]) -> bool:
+    gpus = [finding.pci for finding in facts.nvidia.findings or () if finding.code == DCGM_FAILED]
+    return bool(gpus) and all(f"{gpu} {DCGM_FAILED}" in known and gpu not in subjects_of(facts) for gpu in gpus)
 
 
 def _awaits_fabric(result: Result, facts: Facts) -> bool:

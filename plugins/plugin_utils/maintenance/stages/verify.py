@@ -16,6 +16,7 @@ from ....module_utils.system.maintenance.abilities import (
     MOUNTS,
     RDMA,
     SERVERS,
+    SPEED,
     Loss,
     lost_mounts_and_ports,
     to_abilities,
@@ -54,7 +55,7 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     if context.pause.has_mig_manager and _had_mig_devices(context.probe()):  # only it creates them again
         restore_clients(context)
         _await_devices(context, tolerated, units)
-    run_gpu_test(context)
+    _require_no_loss(context, run_gpu_test(context, units), start)
     restore_clients(context)
     if checks.verify_tasks or checks.resume_tasks:
         _allow_new_holds(context)
@@ -71,6 +72,8 @@ def _require_no_loss(context: Context, losses: list[Loss], facts: Facts, prefix:
     cause, fix, _remedy = describe_regressions(losses, facts, context.options)
     if cause:
         kinds = {loss.kind for loss in losses}.difference(context.options.verification.ignore_lost)
+        if kinds & {SPEED, MOUNTS, RDMA} and (record := context.probe().stored.unverified):
+            context.host.save_unverified({**record, "is_degraded": True})
         rules_out_kernel = kinds <= {MOUNTS, SERVERS}
         cause = prefix + without_advice(cause)
         raise Stop(Blocker("VerificationFailed", Effect.FAIL, cause, fix, rules_out_kernel=rules_out_kernel))
@@ -89,6 +92,16 @@ def require_recovery(context: Context, work: str) -> None:
 def without_advice(findings: str) -> str:
     """A health check does not know what the run has tried. The run's last line names what is left."""
     return findings.replace(f" {ADVICE[RESET]}", "").replace(f" {ADVICE[REBOOT]}", "")
+
+
+def _note_sick_gpus(context: Context, facts: Facts) -> None:
+    """Add the findings that a verified host has kept, and whether it is left without a GPU that is fit for work."""
+    test = context.gpu_test
+    sick = [finding for finding in facts.nvidia.findings or () if not finding.is_of_test]
+    test.failures += [without_advice(finding.message) for finding in sick if finding.pci not in test.failing]
+    gpus = {pci_address(gpu.pci) for gpu in facts.nvidia.gpus or ()}
+    if gpus and gpus <= {*test.failing, *(finding.pci for finding in sick)}:
+        test.unfit = "None of its GPUs works, as before."
 
 
 def _concerns(symptom: str, ids: tuple[str, ...]) -> bool:
@@ -147,16 +160,20 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     """Wait until the host has all that it had, and return its facts. Raises Stop."""
     options = context.options
 
+    def known(facts: Facts) -> set[str]:
+        """The GPU test has judged its own findings."""
+        return {*tolerated, *(f"{it.pci} {it.code}" for it in facts.nvidia.findings or () if it.is_of_test)}
+
     def losses(facts: Facts) -> list[Loss]:
         if error := facts.probe_error or facts.error("unverified"):
             return [Loss("", error)]
         regressions = find_regressions(
-            facts, tolerated, _required_baseline(facts, options), [*subjects_of(facts), *units]
+            facts, known(facts), _required_baseline(facts, options), [*subjects_of(facts), *units]
         )
         return regressions + lost_servers(facts, options)
 
     def awaited(facts: Facts) -> str:
-        if any(f"{finding.pci} {finding.code}" not in tolerated for finding in facts.nvidia.findings or ()):
+        if any(f"{finding.pci} {finding.code}" not in known(facts) for finding in facts.nvidia.findings or ()):
             return ""  # no wait ends a finding
         refused = [loss for loss in losses(facts) if loss.kind not in options.verification.ignore_lost]
         return "" if _has_final_loss(refused, options) else sentences(*(loss.message for loss in refused))
@@ -165,10 +182,13 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
     lost = losses(facts)
     if _has_final_loss(lost, options):  # the rest has not had its time, but a missing GPU may be the cause
         lost = [loss for loss in lost if loss.is_final or loss.kind in ("", DEVICES)]
-    prefix = "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS) for loss in lost) else "The GPUs are not usable: "
+    prefix = (
+        "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS, SPEED) for loss in lost) else "The GPUs are not usable: "
+    )
     _require_no_loss(context, lost, facts, prefix)
     for loss in lost:
         context.host.say(f"Warning: {loss.message}")
     if remaining := [text for name, text in symptoms(facts).items() if name in tolerated]:
         context.host.say(AS_BEFORE + sentences(*dict.fromkeys(remaining)))
+    _note_sick_gpus(context, facts)
     return facts

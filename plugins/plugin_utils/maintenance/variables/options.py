@@ -46,7 +46,7 @@ from ..model.schedule import OVERDUE_DAYS, find_cutoff
 from .settings import names_in_use, read_settings
 from .task_files import has_no_tasks
 
-NOT_FOR_REBOOT = ("dcgm_level", "dcgm_timeout", "fail_on")  # workloads may have the GPUs again after a boot
+NOT_FOR_REBOOT = ("fail_on",)  # workloads may have the GPUs again after a boot
 UNATTENDED = {
     "keep_draining": True,
     "max_drain_days": 7,

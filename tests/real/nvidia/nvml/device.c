@@ -53,6 +53,12 @@ nvmlReturn_t nvmlDeviceGetCount_v2(unsigned *count) {
     return NVML_SUCCESS;
 }
 
+// A draining GPU is not listed, so the addresses on the last bus stand for one.
+nvmlReturn_t nvmlDeviceQueryDrainState(nvmlPciInfo_t *pci, nvmlEnableState_t *state) {
+    *state = pci->bus == 0xFF;
+    return NVML_SUCCESS;
+}
+
 nvmlReturn_t nvmlDeviceGetHandleByIndex_v2(unsigned index, nvmlDevice_t *device) {
     REQUIRE(index < gpu_count, NVML_ERROR_INVALID_ARGUMENT);
     REQUIRE(!gpus[index].handle_error, gpus[index].handle_error);

@@ -47,6 +47,7 @@ from tests.unit.fakes.whole_host import UNITS, WholeHost
 ON = "[events]\nconditions = true\n"
 CPU = {"cpu": {"isolate": "1"}}
 FABRIC = {name: UNITS[name] for name in ("nvidia-driver", "fabric-manager")}
+UNFIT, FIT = (("GpuUnhealthy", status, "CannotCompute") for status in ("true", "false"))
 DOWN, UP = (("FabricManagerDown", status, "NotRunning") for status in ("true", "false"))
 REBOOT, REBOOTED = (("RebootRequired", status, "cpu") for status in ("true", "false"))
 
@@ -194,7 +195,7 @@ def test_the_agent_journals_what_happens_between_two_runs(host):
         reapply(host, StateFiles(host), print)
     host.programs["systemctl"] = systemctl
     reapply(host, StateFiles(host), print)
-    assert delivered() == [DOWN, UP]
+    assert delivered() == [DOWN, UNFIT, UP, FIT]
 
 
 @pytest.mark.slow
@@ -204,9 +205,9 @@ def test_a_health_check_that_may_cordon_reports_the_services(host):
     host.put(sick_host.KMSG, "")
     stop_fabric_manager(host)
     sick_host.check()
-    assert delivered() == [DOWN]
+    assert delivered() == [UNFIT, DOWN]
     converge(FABRIC)
-    assert delivered() == [UP]
+    assert sorted(delivered()) == [UP, FIT]
 
 
 @pytest.mark.parametrize("config", ["", "[host]\nunits = false\n"])

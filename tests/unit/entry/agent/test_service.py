@@ -615,7 +615,7 @@ def test_a_signed_spec_maintains_only_its_sections(shelf: Shelf) -> None:
     host.files.pop("/etc/cdi/bcd-a1.json")
     kept = Kept(host)
     assert kept.rc == 0
-    assert [line.partition(" ")[0] for line in kept.said[-1:]] == ["devices"]
+    assert [line.partition(" ")[0] for line in kept.said if "gpu-health" not in line][-1:] == ["devices"]
     assert host.text("/etc/cdi/bcd-a1.json")
     found = agent.accepted_config(host)
     assert found.host is None
@@ -822,7 +822,7 @@ def test_a_bug_in_the_host_section_is_logged_and_does_not_block_holds(
     assert kept.rc == 1
     assert host.text("/etc/cdi/bcd-a1.json")
     assert any(line.startswith("host FAILED: ") and "KeyError" in line for line in kept.said)
-    assert kept.said[-1] == "devices CONVERGED"
+    assert "devices CONVERGED" in kept.said
 
 
 def test_a_pass_finishes_after_sigterm(shelf: Shelf, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -56,7 +56,9 @@ def test_a_harmless_change_is_made_in_service(tmp_path):
     assert run.stats["changed"] == ["a0"]
     assert fleet.most_unavailable == 0
     assert fleet["a0"].tenants == [POD, JOB, HOLD]
-    assert [it.options for it in run.log if it.name == "gpu_verify"] == [{"dcgm_level": 0, "fail_on": "failed"}]
+    assert [it.options for it in run.log if it.name == "gpu_verify"] == [
+        {"dcgm_level": 0, "fail_on": "failed", "skip": ["health"]}
+    ]
     assert "resume.yml" not in run.by_host["a0"]
     assert "a0: Changing sysctl: Change sysctl." in run.said
 

@@ -38,7 +38,7 @@ def test_a_host_is_named_and_the_printed_command_reboots_it_once(tmp_path, cause
     fleet = Fleet(tmp_path)
     vars(fleet["a0"]).update(cause)
     run = fleet.run("reboot", argv=COMMAND)
-    assert "Reboot needed (1): a0" in run.text
+    assert ("Reboot needed (1): a0" if "facts" in cause else "Failed (1): a0") in run.text
     assert run.text.endswith("bettercompute.bcd.reboot -e bcd_reboot_if_needed=true --limit a0")
     assert "nothing is left" not in run.text
     assert boots(fleet) == [0, 0]

@@ -83,7 +83,7 @@ def test_problems_only_warn_until_the_user_expects_more_and_can_be_skipped(host)
     assert state == "failed"
     assert [checks[name][0] for name in NAMES] == ["failed"] * 4
     assert verify(host, **strict, skip=NAMES)[0] == "passed"
-    assert host.calls == []
+    assert host.calls == ["write /var/lib/bcd-hostconfig/health.json"]
 
 
 @pytest.mark.parametrize(

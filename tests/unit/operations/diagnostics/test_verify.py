@@ -47,7 +47,10 @@ def check(result, name):
 
 
 def exercised(host):
-    return [argv[1].partition("=")[2] for argv in host.asked if cuda.is_cuda_test(argv)]
+    tested = [argv[1].partition("=")[2] for argv in host.asked if cuda.is_cuda_test(argv)]
+    return sorted(
+        tested, key=lambda uuid: [card.uuid for card in host.machine.cards].index(uuid) if "GPU" in uuid else 0
+    )
 
 
 def put(host, path, document):
@@ -64,11 +67,11 @@ def add_pci_device(host, address, driver, device_class="0x030200"):
     host.links[f"{BUS}/{address}/driver"] = f"../../../bus/pci/drivers/{driver}"
 
 
-def test_healthy_gpus_pass_and_nothing_changes(host):
+def test_healthy_gpus_pass_and_only_the_record_changes(host):
     result = verify(host, expected_gpus=2)
     assert result["state"] == "passed"
     assert result["summary"] == "2 of 2 device(s) passed."
-    assert host.calls == []
+    assert host.calls == [f"write {STATE}/health.json"]
     assert result["counts"] == {"expected": 2, "pci": 2, "withheld": 0, "nvidia_smi": 2, "cuda": 2, "not_tested": 0}
     assert exercised(host) == [card.uuid for card in host.machine.cards]
 
@@ -359,7 +362,7 @@ def test_dcgm_reports(host, answer, status, text):
     actual, message = check(verify(host, dcgm_level=3), "dcgm")
     assert actual == status, message
     assert text in message, message
-    assert host.asked[-1] == ("dcgmi", "diag", "--run", "3", "--json")
+    assert ("dcgmi", "diag", "--run", "3", "--json") in host.asked
 
 
 def test_check_mode_puts_no_load_on_the_gpus(host):

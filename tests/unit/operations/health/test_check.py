@@ -207,13 +207,20 @@ def test_a_gpu_that_cannot_be_read_keeps_its_findings_and_gets_no_new_ones(host)
     assert "does not match" in result["unreadable"][0]
 
 
-def test_passes_do_not_check_a_host_that_never_used_health(host):
+def test_only_the_agent_and_the_status_check_a_host_that_never_used_health(host):
     xid(host, 0, 48)
-    reset("1")
     host.asked.clear()
-    assert "health" not in {**section(), **status_result()}
-    reapply(host, StateFiles(host), lambda _line: None)
+    assert "health" not in section()
     assert [argv for argv in host.asked if "-x" in argv or "_TRANSPORT=kernel" in argv] == []
+    assert verdicts(status_result()["health"]) == {"xid-48": "reset"}
+    lines = []
+    reapply(host, StateFiles(host), lines.append)
+    assert any("sick (reset)" in line for line in lines)
+    assert verdicts(section()["health"]) == {"xid-48": "reset"}
+
+    reset("0")
+
+    assert "health" not in section()
 
 
 @pytest.mark.slow

@@ -150,7 +150,7 @@ def test_stopped_services_call_for_a_cordon(monkeypatch):
     assert check()["cordon_reasons"] == []
     for service in ("nvidia-fabricmanager.service", "bcd-mps.service"):
         host.play(("systemctl", "stop", service))
-    assert check()["cordon_reasons"] == ["FabricManagerDown", "MPSDown"]
+    assert check()["cordon_reasons"] == ["GpuUnhealthy", "FabricManagerDown", "MPSDown"]
     reapply(host, StateFiles(host), lambda _line: None)
     assert not has_marks(host)
 

@@ -13,10 +13,10 @@ from itertools import count
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.state_files import StateFiles
-from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import SLURM_GRES
-from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify.devices import (
+from ansible_collections.bettercompute.bcd.plugins.module_utils.health.devices import (
     list_devices,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.claims import SLURM_GRES
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.reset.run import reset_gpus
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres import files
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.plan import UNIT

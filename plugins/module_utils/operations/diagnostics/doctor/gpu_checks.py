@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Iterator
 from ....engine.unit_names import CONTAINER_TOOLKIT, MIG_LAYOUT, NVIDIA_DRIVER
 from ....formats.text import join_first
 from ....health.description import describe
+from ....health.verdicts import RESIZED
 from ....holds.kubernetes_releases import STUCK_AFTER
 from ....holds.plugin_status import NOT_RUNNING
 from ....installation import HOLDS_SERVICE
@@ -58,10 +59,14 @@ def gpu_health(snapshot: Snapshot) -> Iterator[CheckResult]:
     if health is None:
         return
     for finding in health.findings:
-        yield CheckResult(FAILURE if finding in health.fatal else OK, describe(finding))
+        level = WARNING if finding.code == RESIZED else OK
+        yield CheckResult(FAILURE if finding in health.fatal else level, describe(finding))
+    if health.fault and health.fault != snapshot.gpus.fault:
+        yield CheckResult(FAILURE, health.fault)
     for error in health.errors:
-        yield CheckResult(WARNING, f"The health check is incomplete. {error}")
-    if not (health.findings or health.errors):
+        if error != snapshot.gpus.fault:
+            yield CheckResult(WARNING, f"The health check is incomplete. {error}")
+    if not (health.findings or health.errors or health.fault):
         yield CheckResult(OK, "No GPU has a health finding.")
 
 

@@ -63,7 +63,7 @@ from ....nvidia.packages.waiting_kernel import waiting_kernel
 from ....nvidia.pci import gpus as pci_gpus
 from ....nvidia.signed_modules import is_unlisted, signature_problem
 from ....nvidia.site_commands import find_spec_writers
-from ....nvidia.smi.per_gpu import query_gpu_rows
+from ....nvidia.smi.per_gpu import mig_mode, query_gpu_rows
 from ....system import machine
 from ....system.kernel.modules import running_release
 from ....system.kernel.secure_boot import signature_requirement
@@ -84,7 +84,6 @@ from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
-from ..gpu_facts import mig_mode
 from .dcgm import probe_dcgm
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_cut_off, probe_gpu_requests
@@ -238,7 +237,7 @@ def probe_gpus(host: Host) -> Gpus:
     if skipped := read_skipped_console(host):
         return Gpus(count, console=(describe_skipped_console(skipped),))
     errors = (*_unresponsive_gpus(host), *mismatch_warnings(host))
-    observed = Gpus(count, driver.version if driver else "", errors, fault=read_driver_fault(host))
+    observed = Gpus(count, driver.version if driver else "", errors, fault=read_driver_fault(host).message)
     if driver:
         observed = _with_undriven_gpus(host, observed, driver)
     return observed._replace(signature_warning=_signature_warning(host, is_loaded=driver is not None))
@@ -274,7 +273,7 @@ def probe_health(host: Host) -> Health | None:
     if not is_assessed(host):
         return None
     health = assess(host)
-    return health if health.fatal or is_monitored(host) else None
+    return health if health.against_work or health.is_resized or is_monitored(host) else None
 
 
 def _unresponsive_gpus(host: Host) -> tuple[str, ...]:
@@ -295,7 +294,8 @@ def _unresponsive_gpus(host: Host) -> tuple[str, ...]:
 
 def probe_training(host: Host, rdma_ports: int, rdma_rate: int) -> dict[str, CheckResult | None]:
     """Run verification's checks of training hosts."""
-    from ..verify import devices, training  # the helper and the CLI import the doctor for every pass
+    from ....health import devices
+    from ..verify import training  # the helper and the CLI import the doctor for every pass
 
     expected = training.Expected(rdma_ports, rdma_rate)
     levels = {devices.FAILED: FAILURE, devices.WARNING: WARNING}

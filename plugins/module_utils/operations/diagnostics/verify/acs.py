@@ -12,9 +12,9 @@ from itertools import product
 from ....engine.host import Host
 from ....errors import StepFailed
 from ....formats.pci_address import normalize_pci_address
+from ....health.devices import NOT_TESTED, PASSED, WARNING
 from ....nvidia import pci
 from .checks import Verdict
-from .devices import NOT_TESTED, PASSED, WARNING
 
 EXTENDED_CAPABILITIES = 0x100  # where the list starts
 ACS = 0x000D  # an ID in that list

@@ -15,8 +15,11 @@ from ....engine.host import Host
 from ....engine.state_files import StateFiles
 from ....formats.pci_address import normalize_pci_address
 from ....formats.text import join_first
+from ....health.devices import FAILED, NOT_TESTED, PASSED, WARNING, Device, result_of
 from ....health.readings import parse_report
-from ....health.verdicts import FABRIC_DEGRADED, FABRIC_UNHEALTHY
+from ....health.tests import Tested
+from ....health.verdicts import DCGM_FAILED, FABRIC_DEGRADED, FABRIC_UNHEALTHY, LINKS_DOWN
+from ....limits import STRESS_LEVEL
 from ....nvidia import dcgm, pci
 from ....nvidia.cdi.probe import VendorSpec, describe_duplicates, device_numbers, missing_paths, vendor_specs
 from ....nvidia.cdi.spec import stale_node
@@ -27,11 +30,11 @@ from ....nvidia.fabric import describe_unregistered, read_board, relevant_fabric
 from ....nvidia.gpu import Gpu
 from ....nvidia.nvlink import Links, read_links
 from ....nvidia.smi.client import smi_output
+from ....nvidia.smi.per_gpu import drained_gpus
 from ....tenants.account import read_tenants
 from ....tenants.model import HOLDS
 from ....tenants.table import Action, blockers
 from ....units.container_toolkit.settings import asks_for_cdi
-from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device
 
 Verdict = tuple[str, str]
 REGENERATE = "Converge container-toolkit with cdi: true, or run nvidia-ctk cdi generate."
@@ -62,6 +65,7 @@ def read_bus(host: Host) -> Bus:
     physical = [gpu for gpu in pci.gpus(host) if host.link(f"{pci.BUS}/{gpu.address}/physfn") is None]
     on_vfio = tuple(gpu for gpu in physical if gpu.is_on_vfio)
     unused = set(map(normalize_pci_address, host.names(GPUS))) - {gpu.pci for gpu in driver_gpus(host)}
+    unused.update(drained_gpus(host))
     excluded = tuple(gpu for gpu in physical if normalize_pci_address(gpu.address) in unused)
     console = tuple(gpu for gpu in read_undriven_console(host) if gpu not in excluded)
     available = tuple(gpu for gpu in physical if gpu not in (*on_vfio, *excluded, *console))
@@ -71,7 +75,7 @@ def read_bus(host: Host) -> Bus:
 def count_gpus(bus: Bus, devices: tuple[Device, ...], expected: int | None) -> Counts:
     """Count the GPUs. CUDA has found a GPU if it has found one of its devices."""
     listed = {device.gpu.uuid for device in devices if device.gpu.index >= 0}
-    found = {device.gpu.uuid for device in devices if device.found}
+    found = {device.gpu.uuid for device in devices if device.result.found}
     # A device without an index failed before its test, because it or its users could not be read.
     tested = {device.gpu.uuid for device in devices if device.index and device.status != NOT_TESTED}
     withheld = len(bus.passed_through) + len(bus.excluded) + len(bus.console)
@@ -125,10 +129,11 @@ def check_fabric(host: Host) -> Verdict:
     return PASSED, f"{len(states)} GPU(s) have joined the NVLink fabric."
 
 
-def check_nvlink(host: Host, devices: tuple[Device, ...]) -> Verdict:
+def check_nvlink(host: Host, devices: tuple[Device, ...], tested: list[Tested]) -> Verdict:
     """Check the links of the GPUs that are not in MIG mode, which disables them.
 
-    With NVSwitches every link must be active. Without them, a link may simply have no bridge or peer.
+    With NVSwitches every link must be active. Without them, a link may simply have no bridge or peer. It adds
+    each failing GPU to `tested`.
     """
     whole = {device.gpu.uuid: device.gpu for device in devices if not device.mig}
     links = {}
@@ -144,6 +149,9 @@ def check_nvlink(host: Host, devices: tuple[Device, ...]) -> Verdict:
     if not down:
         return PASSED, f"All {sum(len(state.active) for state in links.values())} NVLinks are active."
     if is_switched:
+        for uuid, state in links.items():
+            if problem := "; ".join(_describe_inactive_links({uuid: state}, whole)):
+                tested.append(result_of("nvlink", whole[uuid], LINKS_DOWN, f"NVLinks are inactive: {problem}."))
         return FAILED, f"NVLinks are inactive: {down}. Check Fabric Manager's log, and the kernel log for Xid errors."
     return (
         WARNING,
@@ -200,9 +208,14 @@ def _entry_problems(host: Host, specs: tuple[VendorSpec, ...], devices: list[Dev
                 yield f"{file.path} {stale}."
 
 
-def check_dcgm(host: Host, devices: tuple[Device, ...], level: int, timeout: int | None) -> Verdict:
-    """Run DCGM's diagnostic. It covers all GPUs of the driver, so a stress level needs all of them to be free."""
-    if level >= dcgm.STRESS_LEVEL:
+def check_dcgm(
+    host: Host, devices: tuple[Device, ...], level: int, timeout: int | None, tested: list[Tested]
+) -> Verdict:
+    """Run DCGM's diagnostic. It covers all GPUs of the driver, so a stress level needs all of them to be free.
+
+    It adds each GPU's result to `tested`.
+    """
+    if level >= STRESS_LEVEL:
         used = _describe_users(host, devices)
         if used:
             return FAILED, (
@@ -215,6 +228,11 @@ def check_dcgm(host: Host, devices: tuple[Device, ...], level: int, timeout: int
         results = dcgm.run_diagnostic(host, level, timeout)
     except dcgm.MigUnsupported as error:
         return NOT_TESTED, error.message
+    for gpu in dict.fromkeys(device.gpu for device in devices):
+        own = [result for result in results if result.gpu == gpu.index]
+        failures = " ".join(dict.fromkeys(result.description for result in own if result.status == "fail"))
+        if failures or any(result.status == "pass" for result in own):
+            tested.append(result_of("dcgm", gpu, failures and DCGM_FAILED, failures)._replace(level=level))
     for status, verdict in (("fail", FAILED), ("warn", WARNING)):
         descriptions = dict.fromkeys(result.description for result in results if result.status == status)
         if descriptions:

@@ -13,10 +13,10 @@ from collections.abc import Iterator
 
 from ....engine.host import Host
 from ....errors import StepFailed
+from ....health.devices import NOT_TESTED, PASSED, WARNING
 from ....system.processes import find_named, read_cgroup, read_identity
 from ....system.systemd.model import ADMIN_UNIT_DIR
 from .checks import Verdict
-from .devices import NOT_TESTED, PASSED, WARNING
 
 # k3s and RKE2 start a containerd of their own, which has the limits of their service.
 DAEMONS = "(containerd|dockerd|slurmd)(-wlm)?"

@@ -13,15 +13,28 @@ from typing import Any, NamedTuple
 from ....engine import host as machine
 from ....engine.cached_host import CachedHost
 from ....engine.lock import host_lock
-from ....errors import BcdError, Refused
-from ....formats.text import join_first
-from ....limits import check_verify_options
-from ....nvidia.dcgm import STRESS_LEVEL
+from ....errors import BcdError, Refused, StepFailed
+from ....formats.text import join_first, join_within
+from ....health.assessment import assess, is_allowed
+from ....health.description import describe
+from ....health.devices import (
+    FAILED,
+    NOT_TESTED,
+    PASSED,
+    TIMEOUT,
+    WARNING,
+    Device,
+    cuda_results,
+    exercise_devices,
+    list_devices,
+)
+from ....health.record import save_record
+from ....health.tests import Tested
+from ....limits import STRESS_LEVEL, check_verify_options
 from ....nvidia.driver import loaded_driver
 from ....units.container_toolkit.gpus_hook import cgroup_warnings
 from . import training
 from .checks import Bus, Verdict, check_cdi, check_counts, check_dcgm, check_fabric, check_nvlink, count_gpus, read_bus
-from .devices import FAILED, NOT_TESTED, PASSED, WARNING, Device, exercise_devices, list_devices
 
 PARTIAL = "partial"
 UNTESTED = "untested"
@@ -34,7 +47,7 @@ class Options(NamedTuple):
     """The module's options."""
 
     expected_gpus: int | None = None
-    timeout: int = 60
+    timeout: int = TIMEOUT
     dcgm_level: int = 0
     dcgm_timeout: int | None = None
     skip: tuple[str, ...] = ()
@@ -87,13 +100,16 @@ def _check_request(host: machine.Host, options: Options) -> None:
 def verify(
     host: machine.Host, options: Options, check_mode: bool = False, spared: Collection[str] = ()
 ) -> dict[str, Any]:
-    """Test the free devices, except at the addresses `spared`, and the host. Return the result without `msg`."""
+    """Test the free devices, except at the addresses `spared`, and the host. Return the result without `msg`.
+
+    Outside check mode, the health record gets the results.
+    """
     bus = read_bus(host)
     devices: tuple[Device, ...] = ()
     checks = []
     if bus.available or loaded_driver(host):
         try:
-            devices = tuple(exercise_devices(host, list_devices(host), options.timeout, spared))
+            devices = exercise_devices(host, list_devices(host), options.timeout, spared)
         except BcdError as error:
             checks.append(Check("driver", FAILED, error.message))
     counts = count_gpus(bus, devices, options.expected_gpus)
@@ -103,21 +119,25 @@ def verify(
         )
     checks.append(Check("counts", *check_counts(counts, bus, devices)))
     if devices:
-        checks += _run_checks(host, devices, options, check_mode)
+        tested = list(cuda_results(devices))
+        checks += _run_checks(host, devices, options, check_mode, tested)
+        checks += _record(host, tested, options, check_mode)
     checks += _training_checks(host, options)
     return _result([*map(_device_result, devices), *_withheld_results(bus)], checks, counts._asdict())
 
 
-def _run_checks(host: machine.Host, devices: tuple[Device, ...], options: Options, check_mode: bool) -> Iterator[Check]:
+def _run_checks(
+    host: machine.Host, devices: tuple[Device, ...], options: Options, check_mode: bool, tested: list[Tested]
+) -> Iterator[Check]:
     checks: dict[str, Callable[[], Verdict]] = {
         "fabric": lambda: check_fabric(host),
-        "nvlink": lambda: check_nvlink(host, devices),
+        "nvlink": lambda: check_nvlink(host, devices, tested),
         "cdi": lambda: check_cdi(host, devices),
     }
     if check_mode and options.dcgm_level >= STRESS_LEVEL:
         checks["dcgm"] = lambda: (NOT_TESTED, f"Check mode does not run dcgmi diag at level {options.dcgm_level}.")
     elif options.dcgm_level:
-        checks["dcgm"] = lambda: check_dcgm(host, devices, options.dcgm_level, options.dcgm_timeout)
+        checks["dcgm"] = lambda: check_dcgm(host, devices, options.dcgm_level, options.dcgm_timeout, tested)
     for name, check in checks.items():
         try:
             yield Check(name, *(SKIPPED if name in options.skip else check()))
@@ -125,6 +145,26 @@ def _run_checks(host: machine.Host, devices: tuple[Device, ...], options: Option
             yield Check(name, FAILED, error.message)
     for warning in cgroup_warnings(host):
         yield Check("toolkit", WARNING, warning)
+
+
+def _record(host: machine.Host, tested: list[Tested], options: Options, check_mode: bool) -> Iterator[Check]:
+    """Save the results, and report what else the record has against the GPUs.
+
+    Maintenance skips that, because it compares the findings with the earlier ones. A test that is due still warns.
+    """
+    try:
+        health = assess(host, tested=tested)
+        if not check_mode:
+            save_record(host, health.record)
+    except StepFailed as error:
+        yield Check("health", WARNING, f"The results were not recorded. {error.message}")
+        return
+    reported = {(result.pci, result.code) for result in tested}
+    others = [finding for finding in health.fatal if (finding.pci, finding.code) not in reported]
+    if "health" in options.skip:
+        yield from (Check("health", WARNING, describe(finding)) for finding in others if finding.awaits_test)
+    elif others and is_allowed(host):
+        yield Check("health", FAILED, join_within([*map(describe, others)]))
 
 
 def _training_checks(host: machine.Host, options: Options) -> Iterator[Check]:
@@ -141,19 +181,20 @@ def _device_result(device: Device) -> dict[str, Any]:
         "pci": device.gpu.pci,
         "status": device.status,
         "message": device.message,
-        "cuda_error": device.cuda_error,
+        "cuda_error": device.result.error,
+        "speeds": dict(device.result.speeds),
     }
 
 
 def _withheld_results(bus: Bus) -> Iterator[dict[str, Any]]:
     for gpus, message in (
         (bus.passed_through, "It is bound to vfio-pci, for a virtual machine."),
-        (bus.excluded, "A module option excludes it from the driver."),
+        (bus.excluded, "A module option or nvidia-smi drain excludes it from the driver."),
         (bus.console, "It is an older display card, which the driver does not support."),
     ):
         for gpu in gpus:
             identity = {"id": gpu.address, "uuid": None, "pci": gpu.address}
-            yield {**identity, "status": NOT_TESTED, "message": message, "cuda_error": None}
+            yield {**identity, "status": NOT_TESTED, "message": message, "cuda_error": None, "speeds": {}}
 
 
 def _result(devices: list[dict[str, Any]], checks: list[Check], counts: dict[str, Any] | None) -> dict[str, Any]:

@@ -17,13 +17,13 @@ from typing import NamedTuple
 from ....engine.host import Host
 from ....engine.polling import poll
 from ....errors import SEEN_AS_ROOT, NotKnownYet, StepFailed
+from ....health.devices import FAILED, NOT_TESTED, PASSED, WARNING
 from ....health.rdma import Port, read_ports
 from ....nvidia.fabric import Board, products
 from ....system.packages.locks import IMEX_SERVICE
 from ....system.systemd.probe import probe_service
 from .acs import check_acs
 from .checks import Verdict
-from .devices import FAILED, NOT_TESTED, PASSED, WARNING
 from .memlock import check_memlock
 
 IMEX_CONFIG = "/etc/nvidia-imex/config.cfg"

@@ -12,59 +12,21 @@ from __future__ import annotations
 import json
 import signal
 import sys
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from ..engine.host import Host
-from ..engine.observations import Answer
-from ..errors import Hung
+from ...engine.host import Host
+from ...engine.observations import Answer
+from ...errors import Hung
+from ...formats.text import join_first
+from .program import DEPTH, PROGRAM, START, WHOLE
 
-# The child reads this from standard input, because a module's files are not on the host's disk. It prints a line of
-# JSON before each call, so the last line names the call that crashed. The signatures are those of cuda.h.
-PROGRAM = """
-import ctypes, json, os, resource
-from ctypes import byref, c_char_p, c_int, c_size_t, c_uint, c_ulonglong, c_void_p
-
-SIZE = 4 << 20
-progress = {}
-
-def report(**news):
-    progress.update(news)
-    print("\\n" + json.dumps(progress), flush=True)
-
-def call(name, *arguments):
-    report(call=name)
-    status = getattr(cuda, name)(*arguments)
-    if status:
-        text = c_char_p()
-        cuda.cuGetErrorName(c_int(status), byref(text))
-        report(error=status, error_name=(text.value or b"unknown error").decode("ascii", "replace"))
-        os._exit(1)
-
-resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-report(call="dlopen")
-try:
-    cuda = ctypes.CDLL("libcuda.so.1")
-except OSError as error:
-    report(load_error=str(error))
-    os._exit(1)
-count, device, context, memory = c_int(), c_int(), c_void_p(), c_ulonglong()
-call("cuInit", c_uint(0))
-call("cuDeviceGetCount", byref(count))
-report(devices=count.value)
-call("cuDeviceGet", byref(device), c_int(0))
-call("cuDevicePrimaryCtxRetain", byref(context), device)
-call("cuCtxSetCurrent", context)
-call("cuMemAlloc_v2", byref(memory), c_size_t(SIZE))
-written, read = os.urandom(SIZE), ctypes.create_string_buffer(SIZE)
-call("cuMemcpyHtoD_v2", memory, written, c_size_t(SIZE))
-call("cuMemcpyDtoH_v2", read, memory, c_size_t(SIZE))
-call("cuMemFree_v2", memory)
-call("cuDevicePrimaryCtxRelease_v2", device)
-report(intact=read.raw == written)
-"""
-
+SCALAR_OPERATIONS = (
+    8 * 256 * 4096 * 256
+)  # of a multiprocessor in one launch: blocks, threads, rounds, and those of a round
 OUT_OF_MEMORY = 2
 DEVICE_UNAVAILABLE = 46
+MPS_ERRORS = (805, 806, 807)
 CHECK_LOG = "Check the kernel log for NVRM and Xid errors."
 NOT_FOUND = (
     f"CUDA does not find the device. Check that its device nodes exist and that no cgroup blocks them. {CHECK_LOG}"
@@ -87,43 +49,45 @@ CAUSES = {
         "Otherwise remove the other libcuda, such as that of a cuda-compat package, from the linker's path."
     ),
     804: "This GPU does not support the libcuda of a cuda-compat package. Remove it from the linker's path.",
-    **dict.fromkeys((805, 806, 807), MPS_FAILED),
+    **dict.fromkeys(MPS_ERRORS, MPS_FAILED),
     999: f"Check that the nvidia_uvm module loads and that /dev/nvidia-uvm exists. {CHECK_LOG}",
 }
 
 
 class CudaResult(NamedTuple):
-    """A test's result. `problem` is "" if it passed. `found` means that CUDA listed the device.
-
-    `error` is the CUresult of the call that failed, if one did.
-    """
+    """A test's result. `problem` is "" if it passed, and `done` then says what was tested."""
 
     problem: str = ""
-    found: bool = False
-    error: int | None = None
+    found: bool = False  # CUDA listed the device
+    error: int | None = None  # the CUresult of the call that failed
     timed_out: bool = False
+    is_wrong: bool = False  # the device returned wrong data
+    done: str = ""
+    speeds: Mapping[str, int] = {}  # `memory` in GB/s and `arithmetic` in GFLOPS
 
 
-def exercise_device(host: Host, uuid: str, timeout: float, mps_pipe: str = "") -> CudaResult:
-    """Initialize CUDA on a device, then allocate, write and read back memory.
+def exercise_device(host: Host, uuid: str, timeout: float, mps_pipe: str = "", depth: str = WHOLE) -> CudaResult:
+    """Check a device's memory and arithmetic, or with the depth START only that CUDA finds it.
 
     `mps_pipe` is the pipe directory of the MPS daemon that serves the device. The child gets the fixed environment
     of `Host`, and nothing of this process's.
     """
-    variables = [f"CUDA_VISIBLE_DEVICES={uuid}", "CUDA_CACHE_DISABLE=1"]
+    variables = [f"CUDA_VISIBLE_DEVICES={uuid}", "CUDA_CACHE_DISABLE=1", f"{DEPTH}={depth}"]
     variables += [f"CUDA_MPS_PIPE_DIRECTORY={mps_pipe}"] if mps_pipe else []
     try:
-        return _parse_result(host.ask(("env", *variables, sys.executable, "-I", "-S", "-"), timeout, PROGRAM))
+        answer = host.ask(("env", *variables, sys.executable, "-I", "-S", "-"), timeout, PROGRAM)
     except Hung:
         problem = (
             f"The CUDA test did not finish within {timeout:g} seconds. {CHECK_LOG} If the GPU hangs, reboot the node."
         )
         return CudaResult(problem, timed_out=True)
-
-
-def _parse_result(answer: Answer) -> CudaResult:
-    progress = _last_report(answer.out)
-    return CudaResult(_describe_problem(answer, progress), bool(progress.get("devices")), progress.get("error"))
+    report = _last_report(answer.out)
+    found = bool(report.get("devices"))
+    if wrong := _describe_wrong_results(report):
+        return CudaResult(f"{wrong}, so it is unsafe until it passes this test. {CHECK_LOG}", found, is_wrong=True)
+    if problem := _describe_problem(answer, report):
+        return CudaResult(problem, found, report.get("error"))
+    return CudaResult(found=found, done="" if depth == START else _describe_tests(report), speeds=_speeds(report))
 
 
 def _last_report(output: str) -> dict[str, Any]:
@@ -149,15 +113,39 @@ def _describe_problem(answer: Answer, progress: dict[str, Any]) -> str:
     if answer.rc < 0:
         reason = signal.strsignal(-answer.rc)
         return f"The CUDA test crashed in {progress.get('call', 'Python')} (signal {-answer.rc}, {reason}). {CHECK_LOG}"
-    if answer.rc or "intact" not in progress:
+    if answer.rc or "is_finished" not in progress:
         last_line = answer.err.strip().rpartition("\n")[2][:300] or "no error output"
         return (
             f"The CUDA test ended early with exit status {answer.rc} ({last_line}). It needs Python's ctypes module "
             "and the libcuda of driver 450 or newer."
         )
-    if not progress["intact"]:
-        return (
-            "The data read back from the device differs from the data written, so it is unsafe until it passes this "
-            f"test. {CHECK_LOG}"
-        )
     return ""
+
+
+def _describe_wrong_results(report: dict[str, Any]) -> str:
+    if report.get("intact") is False:
+        return "The data read back from the device differs from the data written"
+    if words := report.get("memory", {}).get("wrong"):
+        return f"The device's memory returned {words} wrong word(s)"
+    for kind in ("scalar", "tensor"):
+        if sms := report.get(kind, {}).get("wrong"):
+            return f"The device's {kind} arithmetic is wrong on multiprocessor {join_first([*map(str, sms)], 5)}"
+    return ""
+
+
+def _describe_tests(report: dict[str, Any]) -> str:
+    if "memory" not in report:
+        return f"CUDA copied data to it and back. The driver cannot compile the full test ({report['not_compiled']})."
+    memory = report["memory"]
+    rest = " It is shared, so the other memory was left alone." if memory["is_shared"] else ""
+    return f"{memory['size'] / 2**30:.1f} GiB of memory and {report['scalar']['sms']} multiprocessors work.{rest}"
+
+
+def _speeds(report: dict[str, Any]) -> dict[str, int]:
+    if "memory" not in report:
+        return {}
+    scalar, memory = report["scalar"], report["memory"]
+    speeds = {"arithmetic": round(scalar["sms"] * SCALAR_OPERATIONS / scalar["seconds"] / 1e9)}
+    if memory["size"] >= 2**30:  # much less would fit into the cache
+        speeds["memory"] = round(memory["size"] / memory["seconds"] / 1e9)
+    return speeds

@@ -424,6 +424,7 @@ def test_a_terminal_error_fails_the_agent(shelf: Shelf) -> None:
 @pytest.mark.slow
 def test_holds_are_maintained_and_their_events_wait_for_the_next_run() -> None:
     host = hold_host()
+    host.put("/dev/kmsg", "")
     first, second = uuids(host)
     hold(host, assignments=[assign("a1", first), assign("a2", second)], generation=3, node_id="node-1")
     before = host.text("/etc/cdi/bcd-a1.json")

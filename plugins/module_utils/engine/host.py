@@ -181,6 +181,11 @@ class Host:
         """Return the ID of the current boot, or "" if the kernel does not expose it."""
         return (self.read("/proc/sys/kernel/random/boot_id") or "").strip()
 
+    def uptime(self) -> int | None:
+        """Return the whole seconds since the boot, or None if the kernel does not expose them."""
+        seconds = (self.read("/proc/uptime") or "").partition(".")[0]
+        return int(seconds) if seconds.isdecimal() else None
+
     def clock(self) -> float:
         """Return the monotonic clock, in seconds."""
         return time.monotonic()

@@ -28,7 +28,7 @@ from .kernel_log import LoggedError
 from .policy import Policy, read_policy
 from .readings import Readings, read_gpus
 from .record import LOG, RDMA, SMI, TEST, Finding, Record, open_findings, read_record
-from .repairs import Repairs, find_worn, own_faults, recent_repairs, time_of_boot, with_repair
+from .repairs import Repairs, find_worn, own_faults, recent_repairs, with_repair
 from .tests import Tested, still_failing, with_results
 from .verdicts import (
     CANNOT_COMPUTE,
@@ -215,7 +215,7 @@ def _after_repairs(host: Host, last: Record, findings: list[Finding], driver: st
     repairs = last.repairs
     if last.boot_id != host.boot_id():
         if faults := own_faults((finding for finding in findings if not finding.awaits_test), last.gpus):
-            repairs = with_repair(repairs, faults, time_of_boot(host))
+            repairs = with_repair(repairs, faults, host.time() - (host.uptime() or 0))
         findings = [*map(_awaiting_test, findings)]
     return findings, repairs and recent_repairs(repairs, host.time())
 

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
@@ -42,12 +41,6 @@ def recent_repairs(repairs: Repairs, now: int) -> Repairs:
     """Return the repairs that still count."""
     recent = {uuid: [time for time in times if now - time < DAYS * 86400] for uuid, times in repairs.items()}
     return {uuid: times for uuid, times in recent.items() if times}
-
-
-def time_of_boot(host: Host) -> int:
-    """Return when the host started."""
-    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
-    return host.time() - (int(uptime[0]) if uptime else 0)
 
 
 def find_worn(host: Host, new_faults: Iterable[Finding], repairs: Repairs) -> Iterator[Finding]:

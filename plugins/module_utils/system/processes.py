@@ -196,6 +196,6 @@ def read_start(host: Host, pid: Pid) -> int | None:
 
 def read_age(host: Host, pid: Pid) -> float:
     """Return the seconds since the process started, or 0 if that is unknown."""
-    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
+    uptime = host.uptime()
     started = read_stat(host, pid).started
-    return max(int(uptime[0]) - started / TICKS, 0) if uptime and started else 0
+    return max(uptime - started / TICKS, 0) if uptime and started else 0

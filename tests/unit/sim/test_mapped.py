@@ -23,7 +23,7 @@ from tests.sim.mapped.host import mapped_host
 from tests.sim.tree import PROFILES
 
 # Methods of Host that need no mapping.
-USE_OTHER_METHODS = {"act", "apply", "ask", "ask_privately", "boot_id", "download", "_proxy_file"}
+USE_OTHER_METHODS = {"act", "apply", "ask", "ask_privately", "boot_id", "download", "uptime", "_proxy_file"}
 WITHOUT_IO = {"live", "clock", "predicts_output", "sleep", "time"}
 SIMULATED_IN_BOTH_MODES = {"unary"}
 

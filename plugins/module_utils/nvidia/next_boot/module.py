@@ -83,8 +83,8 @@ def _module_file(host: Host, release: str) -> str:
 
 def _is_newer_than_boot(host: Host, path: str) -> bool:
     """A module that was built again since the boot may be signed with another key than the loaded one."""
-    uptime = (host.read("/proc/uptime") or "").partition(".")[0]
-    return not uptime.isdecimal() or (host.modified(path) or 0) > host.time() - int(uptime)
+    uptime = host.uptime()
+    return uptime is None or (host.modified(path) or 0) > host.time() - uptime
 
 
 def _query_module(host: Host, release: str) -> tuple[bool | None, str]:

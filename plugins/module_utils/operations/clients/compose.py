@@ -86,10 +86,10 @@ def _is_starting(host: Host, paused: set[str]) -> bool:
 
 
 def _has_run_in_this_boot(host: Host, container: Container) -> bool:
-    uptime = (host.read("/proc/uptime") or "").partition(".")[0]
-    if not uptime.isdecimal():
+    uptime = host.uptime()
+    if uptime is None:
         return False
-    return container.started_at >= time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(host.time() - int(uptime)))
+    return container.started_at >= time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(host.time() - uptime))
 
 
 def is_up_running(host: Host) -> bool:

@@ -428,7 +428,7 @@ def probe_agent(host: Host) -> Agent:
     if not has_unit(host, AGENT_TIMER):
         return Agent()
     running = host.exists(SYSTEMD_RUN_DIR)
-    uptime = _uptime(host)
+    uptime = host.uptime() or 0
     output = host.ask(exit_time_query(AGENT_SERVICE)).out.strip() if running else ""
     ended = int(output) // 1_000_000 if output.isdecimal() else 0
     return Agent(
@@ -438,11 +438,6 @@ def probe_agent(host: Host) -> Agent:
         age=max(0, uptime - ended) if ended else None,
         uptime=uptime,
     )
-
-
-def _uptime(host: Host) -> int:
-    match = re.match(r"\d+", host.read("/proc/uptime") or "")
-    return int(match.group()) if match else 0
 
 
 def probe_program(host: Host) -> Program:
@@ -540,7 +535,7 @@ def probe_lock(host: Host) -> Lock:
     if pid is None:
         return Lock()
     stat = read_stat(host, pid)
-    return Lock(holder, max(0, _uptime(host) - stat.started // TICKS)) if stat.state else Lock(holder)
+    return Lock(holder, max(0, (host.uptime() or 0) - stat.started // TICKS)) if stat.state else Lock(holder)
 
 
 def probe_clock(host: Host) -> str:

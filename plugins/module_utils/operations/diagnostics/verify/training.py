@@ -63,10 +63,10 @@ def await_expected(host: Host, expected: Expected, skip: Collection[str], second
     awaited = [name for name in ("rdma", "imex") if expected.requires(name) and name not in skip]
     if not awaited:
         return
-    uptime = re.match(r"\d+", host.read("/proc/uptime") or "")
-    if not uptime:
+    uptime = host.uptime()
+    if uptime is None:
         return
-    timeout = min(seconds, BOOT_SECONDS - int(uptime[0]))
+    timeout = min(seconds, BOOT_SECONDS - uptime)
     for waited in poll(host, timeout, POLL_SECONDS):
         if waited >= timeout or not any(fails(host, name, expected) for name in awaited):
             return

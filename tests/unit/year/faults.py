@@ -128,6 +128,43 @@ class Xid79(Xid119):
     xid = 79
 
 
+class DyingGpu(Fault):
+    """Xid 119 returns at the midnight after each repair, until a run fails and the administrator replaces the GPU."""
+
+    has_deadline = True
+    latest_day = 10
+
+    def __init__(self, month, day=1):
+        super().__init__(month, day)
+        self.resets = []
+        self.failures = 0
+
+    @property
+    def fails_runs(self):
+        return self.failures > 2
+
+    def strike(self, host):
+        self.failures += 1
+        Xid119(self.month).strike(host)
+
+    def begin_day(self, pool):
+        for host in self.hosts:
+            if not host.is_sick:
+                self.strike(pool.select(host.name))
+
+    def after_run(self, pool, run):
+        [host] = self.hosts
+        if run.playbook == "reset" and host.name in run.stats["reset"]:
+            self.resets = [*(it for it in self.resets if pool.clock.now - it < 7 * DAY), pool.clock.now]
+            if len(self.resets) > 2 or self.ends < inf:
+                pool.judge.report("worn GPUs", f"{host.name} was reset once more")
+
+    def repair(self, host):
+        host.power_off()
+        host.machine.cards[1].uuid = "GPU-99999999-0000-4000-8000-000000000009"
+        host.boot()
+
+
 class AdminDrain(Fault):
     kinds = ("slurm", "kubernetes")
 
@@ -406,7 +443,7 @@ def draw_year(random):
     faults += [LongMirrorOutage(2), UrgentPatch(2, random.randint(5, 22)), Rollout(months[3], day=22)]
     for fault in (DeadHost, PowerCut, Xid119, Xid79, AdminDrain, GpuSwap, ForgottenPod, BlockingBudget, MirrorOutage):
         faults.append(fault(random.choice(months), random.randint(1, fault.latest_day)))
-    return [*faults, CanaryRepair(11)]
+    return [*faults, CanaryRepair(11), DyingGpu(random.choice(months), random.randint(1, DyingGpu.latest_day))]
 
 
 def draw_small_year(random):

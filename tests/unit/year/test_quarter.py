@@ -57,6 +57,19 @@ def test_a_whole_cluster_needs_nobody_for_its_slow_host_or_a_canarys_repair(kind
 
 
 @pytest.mark.matrix
+@pytest.mark.parametrize("kind", QUARTERS)
+def test_a_dying_gpu_calls_a_person_once(kind):
+    with open_pool(kind, 8, [faults.DyingGpu(1)], seed=1) as pool:
+        pool.live_month()
+        pool.live_month()
+
+    days = sorted(pool.judge.alarm_days)
+    assert pool.judge.violations == {}
+    assert days == list(range(int(days[0]), int(days[-1]) + 1))
+    assert (pool.active_faults, pool.judge.failing_timers, pool.judge.unpatched()) == ([], set(), [])
+
+
+@pytest.mark.matrix
 @pytest.mark.parametrize("raises_alarm", [True, False])
 def test_the_judge_notices_a_stranded_host(monkeypatch, raises_alarm):
     if not raises_alarm:

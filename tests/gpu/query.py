@@ -73,7 +73,9 @@ def _health(health: dict[str, int]) -> str:
     pending, failed = ("Yes" if health.get(name) else "No" for name in ("remap_pending", "remap_failed"))
     slowdown = "Active" if health.get("slowdown") else "Not Active"
     return (
-        f"<pci><pci_gpu_link_info><link_widths><max_link_width>16x</max_link_width><current_link_width>"
+        f"<pci><pci_gpu_link_info><pcie_gen><max_link_gen>5</max_link_gen><current_link_gen>"
+        f"{health.get('generation', 5)}</current_link_gen></pcie_gen>"
+        f"<link_widths><max_link_width>16x</max_link_width><current_link_width>"
         f"{health.get('lanes', 16)}x</current_link_width></link_widths></pci_gpu_link_info></pci>"
         f"<clocks_event_reasons><clocks_event_reason_hw_slowdown>{slowdown}</clocks_event_reason_hw_slowdown>"
         f"</clocks_event_reasons><ecc_errors>{ecc}</ecc_errors><remapped_rows><remapped_row_pending>{pending}"

@@ -49,16 +49,20 @@ def still_failing(host: Host, findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield the findings, except those of a test that is harmless on a busy GPU and passes now."""
     for finding in findings:
         with suppress(BcdError):
-            if finding.code == LINKS_DOWN and _has_all_links(host, finding):
+            if finding.code == LINKS_DOWN and _has_needed_links(host, finding):
                 continue
             if finding.code == CANNOT_COMPUTE and _can_start_cuda(host, finding):
                 continue
         yield finding
 
 
-def _has_all_links(host: Host, finding: Finding) -> bool:
+def _has_needed_links(host: Host, finding: Finding) -> bool:
+    """MIG mode disables a GPU's links, and needs none."""
     from ..nvidia.nvlink import read_links
+    from ..nvidia.smi.client import MODES, query_shared
 
+    if any((row["uuid"], row["mig.mode.current"]) == (finding.uuid, "Enabled") for row in query_shared(host, MODES)):
+        return True
     links = read_links(host).get(finding.uuid)
     return bool(links and links.active and not links.inactive)
 

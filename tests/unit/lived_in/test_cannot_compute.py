@@ -105,6 +105,17 @@ def test_a_stopped_fabric_manager_fails_until_it_is_converged(host, admin, state
 
 
 @on_nvswitches
+@pytest.mark.slow
+def test_the_run_that_starts_fabric_manager_may_bind_a_hold(host, admin):
+    host.drain()
+    stop_fabric_manager(host, "In Progress")
+    assert_both_fail("error 802")
+    hold = {"allocation_id": "job", "binding": "BINDING_HOLD", "devices": [{"id": host.machine.cards[1].uuid}]}
+    admin.converge({"fabric-manager": {}})
+    assert admin.module("cdi_holds", assignments=[hold])["bound"] == ["job"]
+
+
+@on_nvswitches
 def test_a_fabric_manager_in_a_container_passes(host):
     stop_fabric_manager(host, "")
     start_process(host, 77, "nv-fabricmanager")

@@ -116,6 +116,27 @@ def test_only_the_same_level_of_dcgm_ends_its_finding(host, idle):
 
 
 @on("docker")
+def test_a_gpu_that_awaits_its_test_fails_no_reset_of_another(host, idle):
+    fail_dcgm(idle, 3)
+    spoil(host, cuda="")
+    host.boot()
+    sick_host.xid(host, 0, 48)
+    run = idle.run("reset")
+    assert (run.has_failed, run.stats["reset"]) == (False, [NAME])
+    assert "Run verify with dcgm_level 3" in run.summary
+
+
+@on("slurm")
+def test_a_gpu_in_mig_mode_needs_no_nvlinks(host, site):
+    for card, links in zip(host.machine.cards, ("1111", "1101")):
+        card.nvlinks = links
+    site.run_module("gpu_verify", False, {})
+    assert found() == {"nvlink-down": "reset"}
+    spoil(host, mig=True, nvlinks="0000")
+    assert found() == {}
+
+
+@on("docker")
 def test_a_fault_of_the_setup_for_dcgm_is_none_of_a_gpu(idle):
     fail_dcgm(idle, 1)
     assert found() == {}
@@ -293,7 +314,31 @@ def test_a_host_that_returns_slower_fails(host, idle, message, then):
     assert reboot(idle).has_failed
     if then == "mended":
         spoil(host, health={}, cuda="")
-    assert_done(reboot(idle, ignore_lost=["speed"] * (then == "accepted")))
+    run = reboot(idle, ignore_lost=["speed"] * (then == "accepted"))
+    assert_done(run)
+    assert (message in " ".join(run.printed.split())) == (then == "accepted")
+
+
+@on("docker")
+def test_a_workload_that_starts_during_the_test_may_halve_its_speed(host, idle):
+    slowed = after("reboot", partial(spoil, host, cuda="slow"))
+
+    def hook(name, perform):
+        result = slowed(name, perform)
+        if host.boots > boots and name == "gpu_verify":
+            host.machine.occupy(1)
+        return result
+
+    boots = host.boots
+    run = idle.run("reboot", request="now", hook=hook)
+    assert not run.has_failed
+    assert "now reaches 21475. It is in use now, so it was not tested again." in " ".join(run.printed.split())
+
+
+@on("docker")
+def test_an_idle_gpu_may_lower_its_pcie_generation(host, idle):
+    assert reboot(idle, partial(spoil, host, health={"generation": 1})).stats["proved"] == [NAME]
+    assert found() == {}
 
 
 @on("docker")

@@ -20,6 +20,7 @@ from ....module_utils.system.maintenance.unverified import Baseline, failed_test
 from ..decide.canary_state import has_failed_patch
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
 from ..decide.remedies import advise
+from ..decide.work.reset import gpu_ids
 from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE, Reason
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options
@@ -51,7 +52,8 @@ def run_gpu_test(context: Context, units: Collection[str] = ()) -> list[Loss]:
     if context.options.playbook in REBOOTING and _has_expectations(given):
         given = _without_unmet_expectations(context, given)
     before = _speeds_before(context, units)
-    attempt = partial(_attempt, context, given, before, started=host.clock(), is_idle=is_idle)
+    seen: dict[str, Mapping[str, int]] = {}
+    attempt = partial(_attempt, context, given, before, seen, started=host.clock(), is_idle=is_idle)
     timeout = max(VALIDATOR_SECONDS, context.options.verification.ready_timeout)
     result = host.poll(attempt, lambda tested: tested["summary"] if tested.get("is_early") else "", timeout)
 
@@ -68,12 +70,17 @@ def run_gpu_test(context: Context, units: Collection[str] = ()) -> list[Loss]:
     context.gpu_test.failures = list(failed_tests(result).values()) if statuses or context.start.nvidia.gpus else []
     untested = [check["message"] for check in result.get("checks", ()) if check["check"] == "health"]
     context.gpu_test.failures += untested
-    context.gpu_test.unfit = "The reset cannot be verified." if untested and context.work.reset.gpus else ""
+    reset = tuple(gpu_ids(context.start.nvidia, context.work.reset.gpus))  # a finding begins with its GPU
+    context.gpu_test.unfit = "The reset cannot be verified." if any(it.startswith(reset) for it in untested) else ""
     context.gpu_test.has_no_working_gpu = "failed" in statuses and "passed" not in statuses
     context.gpu_test.failing = _failing_gpus(result) if "msg" in result else set()
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):
         host.say((AS_BEFORE if "msg" in result else "Warning: ") + result["summary"])
-    return list(slower_tests(before, speeds_of(result)))
+    speeds = speeds_of(result)
+    # A workload that starts during the test slows it down as much.
+    for loss in slower_tests(before, {device: it for device, it in seen.items() if device not in speeds}):
+        host.say(f"Warning: {loss.message} It is in use now, so it was not tested again.")
+    return list(slower_tests(before, speeds))
 
 
 def _failing_gpus(result: Result) -> set[str | None]:
@@ -86,7 +93,7 @@ def _speeds_before(context: Context, units: Collection[str]) -> Speeds:
     """Return the speeds that the GPUs have to keep. A lower power limit, or a share of a GPU, is slower on purpose."""
     work = context.work
     changed = {*units, *subjects_of(context.start), *work.change.changing, *work.reboot.units}
-    if changed & {GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING} or SPEED in context.options.verification.ignore_lost:
+    if changed & {GPU_SETTINGS, MIG_LAYOUT, GPU_SHARING}:
         return {}
     earlier = baseline_of(context.start)
     return context.gpu_test.speeds_before or (earlier and earlier.get("speeds")) or {}
@@ -110,12 +117,25 @@ def _without_unmet_expectations(context: Context, given: Mapping[str, Any]) -> d
     return kept
 
 
-def _attempt(context: Context, given: Mapping[str, Any], before: Speeds, *, started: float, is_idle: bool) -> Result:
-    """Return gpu_verify's result. It has not `failed` for an old failure, and `is_early` on a starting host."""
+def _attempt(
+    context: Context,
+    given: Mapping[str, Any],
+    before: Speeds,
+    seen: dict[str, Mapping[str, int]],
+    *,
+    started: float,
+    is_idle: bool,
+) -> Result:
+    """Return gpu_verify's result. It has not `failed` for an old failure, and `is_early` on a starting host.
+
+    `seen` gets the latest speeds of each device.
+    """
     host = context.host
     result = _test(context, given, is_idle=is_idle)
     has_time = host.clock() < started + context.options.verification.ready_timeout
-    if has_time and (slower := next(slower_tests(before, speeds_of(result)), None)):  # it may be hot for a moment
+    seen.update(speeds_of(result))
+    slower = next(slower_tests(before, speeds_of(result)), None)
+    if slower and has_time and SPEED not in context.options.verification.ignore_lost:  # it may be hot for a moment
         return {**result, "summary": slower.message, "is_early": True}
     may_have_validator = is_idle and context.cordons and host.clock() < started + VALIDATOR_SECONDS
     if result.get("state") == "untested" and may_have_validator:

@@ -55,7 +55,9 @@ def verify_host(context: Context, *, units: Collection[str] = (), recovered_gpus
     if context.pause.has_mig_manager and _had_mig_devices(context.probe()):  # only it creates them again
         restore_clients(context)
         _await_devices(context, tolerated, units)
-    _require_no_loss(context, run_gpu_test(context, units), start)
+    slower = run_gpu_test(context, units)
+    _require_no_loss(context, slower, start)
+    _warn_of(context, slower)
     restore_clients(context)
     if checks.verify_tasks or checks.resume_tasks:
         _allow_new_holds(context)
@@ -77,6 +79,11 @@ def _require_no_loss(context: Context, losses: list[Loss], facts: Facts, prefix:
         rules_out_kernel = kinds <= {MOUNTS, SERVERS}
         cause = prefix + without_advice(cause)
         raise Stop(Blocker("VerificationFailed", Effect.FAIL, cause, fix, rules_out_kernel=rules_out_kernel))
+
+
+def _warn_of(context: Context, accepted: Sequence[Loss]) -> None:
+    for loss in accepted:
+        context.host.say(f"Warning: {loss.message}")
 
 
 def require_recovery(context: Context, work: str) -> None:
@@ -186,8 +193,7 @@ def _await_devices(context: Context, tolerated: Collection[str], units: Collecti
         "" if all(loss.kind in (MOUNTS, RDMA, GUESTS, CLIENTS, SPEED) for loss in lost) else "The GPUs are not usable: "
     )
     _require_no_loss(context, lost, facts, prefix)
-    for loss in lost:
-        context.host.say(f"Warning: {loss.message}")
+    _warn_of(context, lost)
     if remaining := [text for name, text in symptoms(facts).items() if name in tolerated]:
         context.host.say(AS_BEFORE + sentences(*dict.fromkeys(remaining)))
     _note_sick_gpus(context, facts)

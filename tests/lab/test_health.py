@@ -31,6 +31,7 @@ def check(account):
     return [event["code"] for event in result["events"]], {it["code"]: it["count"] for it in result["findings"]}
 
 
+@pytest.mark.matrix
 def test_root_and_the_helper_find_each_line_once_between_them(guest, root, bcd):
     assert guest.read("/proc/sys/kernel/dmesg_restrict") == "1\n"
     guest.run("mkdir -p /var/log/journal; journalctl --flush; cat >>/etc/bcd/config.toml", stdin=CONFIG.encode())

@@ -344,6 +344,7 @@ def test_credentials_are_not_sent_in_clear_text(awx: Awx, tmp_path: Path) -> Non
     assert f"to {awx.url} in clear text" in shown(played)
 
 
+@pytest.mark.matrix
 def test_a_project_without_patch_yml_gets_the_templates_for_node_specs(awx: Awx, tmp_path: Path) -> None:
     filled(awx)
     awx.store.delete("job_templates", named(awx, "job_templates", "patch")["id"])

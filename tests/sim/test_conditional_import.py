@@ -17,7 +17,7 @@ from tests.sim.marks import in_namespace
 from tests.sim.test_patch import OUTDATED
 from tests.tools.paths import TOP
 
-pytestmark = [in_namespace, pytest.mark.oldest_core]
+pytestmark = in_namespace
 PLAYBOOKS = sorted(path.stem for path in TOP.glob("playbooks/*.yml"))
 ALLOWED = "hostvars[inventory_hostname].allowed | default(false) | bool"
 LIMIT = ("--limit", "excluded-01,allowed-01")
@@ -49,6 +49,7 @@ def pair(folder, section):
     return build(folder, {"excluded": section, "allowed": section}, variables={"allowed": {"allowed": True}})
 
 
+@pytest.mark.oldest_core
 @pytest.mark.parametrize("limit", ["all", pytest.param("one-01", marks=pytest.mark.matrix)])
 def test_no_playbook_runs_or_refuses_if_the_condition_is_false_for_all_hosts(tmp_path, limit):
     hosts = build(tmp_path, {"one": SYSCTL})
@@ -58,6 +59,8 @@ def test_no_playbook_runs_or_refuses_if_the_condition_is_false_for_all_hosts(tmp
     assert {event["task"] for event in played.events()["tasks"] if event["status"] != "skipped"} == {SITE_TASK}
 
 
+@pytest.mark.matrix
+@pytest.mark.oldest_core
 def test_only_the_allowed_host_is_rebooted_and_reported(tmp_path):
     hosts = pair(tmp_path, ISOLATED)
     played = run_site(hosts, [{"import_playbook": "bettercompute.bcd.converge"}, *imports("reboot", "status")])

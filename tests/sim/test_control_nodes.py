@@ -33,6 +33,7 @@ def statistics(played):
     return next(iter(played.events()["custom"]["_run"].values()))
 
 
+@pytest.mark.matrix
 def test_no_host_is_down_together_with_a_control_node(tmp_path):
     heads = {"head1": "main", "head2": "main", "head3": "main", "head4": "other"}
     pools = {**heads, **{f"node{number}": "main" for number in range(5)}}

@@ -74,6 +74,7 @@ def test_a_plays_variable_only_adds_and_the_hosts_releases_only_its_own(tmp_path
     assert "bcd_devices_exclusive" in of_task(played, HOLDS, "gpu-01")[-1]["msg"]
 
 
+@pytest.mark.matrix
 def test_one_converge_releases_a_hold_changes_the_layout_and_binds(tmp_path):
     hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
     halves = {**TOOLKIT, "mig-layout": {"layout": "all-3g.40gb"}}

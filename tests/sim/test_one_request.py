@@ -102,6 +102,7 @@ def test_plan_registers_what_the_last_release_did(tmp_path):
     assert now["bcd_plan"]["units"][0]["steps"] == released["bcd_plan"]["units"][0]["steps"]
 
 
+@pytest.mark.matrix
 def test_plan_shows_the_diff_of_the_holds_and_why_a_host_has_no_plan(tmp_path):
     """The ordinary modules must accept the options that only the roles set."""
     variables = {"gpu": {"bcd_devices_assignments": [HOLD], "bcd_program_pass": False}}

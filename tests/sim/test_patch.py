@@ -83,7 +83,8 @@ def test_a_pool_is_patched_rack_by_rack(tmp_path):
         assert NEW in hosts.host(name).read("/proc/driver/nvidia/version")
 
 
-@pytest.mark.parametrize("is_lockstep", [False, pytest.param(True, marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("is_lockstep", [False, True])
 def test_a_driver_that_the_first_host_does_not_get_has_its_own_canary(tmp_path, is_lockstep):
     hosts = outdated_fleet(tmp_path, "a", "b", "c")
     locked = {"nvidia-driver": {"branch": "580", "open": True, "hold": True}, "container-toolkit": {}}

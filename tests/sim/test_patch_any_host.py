@@ -26,6 +26,7 @@ SINCE = {"unmanaged": "2026-03-12", "gpuless": "2026-03-10T12:30:00Z", "recent":
 RECORD = {"version": 1, **to_fields(from_fields({"patched_at": 1773144000}))}
 
 
+@pytest.mark.matrix
 def test_it_takes_unmanaged_gpuless_and_owned_hosts_unless_their_patch_is_recent(tmp_path):
     names = ("unmanaged", "gpuless", "owned", "recent")
     machines = {**dict.fromkeys(names, OUTDATED), "gpuless": OUTDATED._replace(gpus=(), packages=(), packaged=True)}

@@ -47,6 +47,7 @@ def hosts(tmp_path):
     return hosts
 
 
+@pytest.mark.matrix
 def test_people_get_the_cause_in_the_fatal_line_and_the_output_in_the_summary(hosts, stock):
     played = hosts.play("reboot", *PATCH, variables=stock)
     assert played.rc == 2, played.out + played.err

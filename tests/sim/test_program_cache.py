@@ -67,6 +67,7 @@ def test_only_a_run_that_may_change_the_host_caches_the_program(site):
     assert entry.stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.matrix
 def test_maintenance_sends_the_program_once_and_leaves_it_only_on_the_hosts_of_a_real_run(tmp_path):
     inventory = fleet.make(str(tmp_path / "sim"), [fleet.Hosts("host", PROFILES["debian"], 2)])
 

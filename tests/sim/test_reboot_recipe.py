@@ -97,6 +97,7 @@ def test_one_run_finishes_both_examples_and_a_second_changes_nothing(tmp_path):
     assert "WARNING" not in again.err
 
 
+@pytest.mark.matrix
 @in_namespace
 def test_a_host_that_no_reboot_helps_fails_and_is_not_rebooted_again(tmp_path):
     units = {"firmware": {"iommu": {}}, "mok": AUTO, "alias": AUTO}
@@ -132,6 +133,7 @@ def play_readme(tmp_path, hosts, *options):
     return controller.playbook(str(tmp_path), hosts.inventory, "site.yml", *options)
 
 
+@pytest.mark.matrix
 @in_namespace
 def test_a_host_that_needs_two_reboots_is_finished(tmp_path):
     hosts = build(tmp_path, {"gpu": {**AUTO, "gpu-settings": {"ecc": False}}}, {"gpu": PROFILES["h100-bare"]})
@@ -185,7 +187,7 @@ MODULE_PLAY = """
 
 
 @in_namespace
-@pytest.mark.sampled
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("play", "options"),
     [

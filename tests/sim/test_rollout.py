@@ -56,6 +56,7 @@ def test_an_idle_container_keeps_its_host_unchanged_unless_it_is_ignored(tmp_pat
     assert pool.state("gpu-01", "rollout") == {}
 
 
+@pytest.mark.matrix
 @newest_core
 def test_a_good_driver_reaches_the_canary_and_then_the_second_wave(tmp_path, seed):
     pool = Pool(tmp_path, 2, seed=seed)

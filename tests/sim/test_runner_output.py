@@ -55,6 +55,7 @@ def test_every_line_of_a_plan_for_six_hosts_can_be_read(launch):
     assert sum(line.endswith("cpu: Regenerate /boot/grub/grub.cfg with update-grub") for line in lines) == 6
 
 
+@pytest.mark.matrix
 def test_every_line_of_a_maintenance_preview_can_be_read(launch):
     job = launch("reboot", "--check", bcd_reboot_request="december")
 

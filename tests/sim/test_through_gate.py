@@ -56,6 +56,7 @@ def play(site: Fleet, *tasks: Any, **variables: Any) -> Ran:
     return Ran(played)
 
 
+@pytest.mark.matrix
 def test_a_free_host_gets_the_layout_and_is_not_probed_again(site: Fleet) -> None:
     host = site.host(MIG)
     site.converge()

@@ -22,7 +22,7 @@ from tests.sim.marks import with_accounts
 from tests.sim.tree import PROFILES
 from tests.tarball import install_tarball
 
-pytestmark = [with_accounts, pytest.mark.newest_core]
+pytestmark = [with_accounts, pytest.mark.newest_core, pytest.mark.matrix]
 
 KINDS = ("root", "helper", "agent")
 GPU0, GPU1 = "GPU-00000000-0000-4000-8000-000000000000", "GPU-00000001-0000-4000-8000-000000000001"

@@ -45,6 +45,7 @@ def test_no_role_or_module_changes_a_host_under_a_supposed_dry_run(tmp_path):
     assert state_of(fleet.host("one")) == before
 
 
+@pytest.mark.matrix
 def test_a_dry_run_of_maintenance_stops_the_roles_outside_maintenance(tmp_path):
     variables = {"bcd_maintenance_dry_run": True, "bcd_devices_assignments": []}
     fleet = build(tmp_path, {"one": SYSCTL}, variables={"one": variables})

@@ -58,6 +58,7 @@ def run_job(hosts, variables, is_open):
     return text_of(controller.playbook(str(project), str(job / "hosts"), "patch.yml", "-e", json.dumps(variables)))
 
 
+@pytest.mark.matrix
 def test_the_schedule_patches_once_in_the_window(tmp_path):
     awx = filled(Awx())
     template = named(awx, "job_templates", "patch")

@@ -34,7 +34,7 @@ class Transport(NamedTuple):
 
 
 PARAMIKO = pytest.param(Transport("paramiko_ssh", "linear"), id="paramiko")
-MITOGEN = pytest.param(Transport("ssh", "mitogen_linear"), id="mitogen", marks=pytest.mark.matrix)
+MITOGEN = pytest.param(Transport("ssh", "mitogen_linear"), id="mitogen")
 NEWEST_CORE = pytest.param(sys.executable, id="newest")
 OLDEST_CORE = pytest.param(str(TOP / ".build/old-core/bin/python"), id="oldest", marks=pytest.mark.matrix)
 
@@ -61,8 +61,9 @@ def roll_out(fleet, venv, transport, hosts, *arguments, **environment):
     return fleet.play("rollout", *words, python=python, as_json=True, variables=environment)
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("transport", [PARAMIKO, MITOGEN])
-@pytest.mark.parametrize("differs", ["name", pytest.param("port", marks=pytest.mark.matrix)])
+@pytest.mark.parametrize("differs", ["name", "port"])
 def test_each_host_outside_the_run_is_probed_itself(tmp_path, venv, transport, differs):
     if differs == "name":
         variables = {name: {"ansible_host": "{{ inventory_hostname }}.invalid"} for name in NAMES}

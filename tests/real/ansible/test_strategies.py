@@ -76,7 +76,8 @@ def instance_counts(host):
         return [len(gpus.instances(index)) for index in range(len(gpus.cards))]
 
 
-@pytest.mark.parametrize("strategy", ["mitogen_linear", pytest.param("free", marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("strategy", ["mitogen_linear", "free"])
 def test_a_busy_gpu_holds_the_layout_back_until_it_is_free(tmp_path, venv, strategy):
     ssh = tmp_path / "ssh"
     connection = {"ansible_connection": "ssh", "ansible_ssh_executable": str(ssh)}

@@ -102,6 +102,7 @@ def docker_variables(author, tmp_path):
         assert docker.run("docker ps --all --quiet").stdout == ""
 
 
+@pytest.mark.matrix
 def test_in_an_unprivileged_container(author, docker_variables):
     assert_passed(author.molecule("test", **docker_variables), "molecule-gpu-node")
 

@@ -176,6 +176,7 @@ def test_it_refuses_a_host_without_docker(owner):
     assert_refused(owner, "The test needs Docker 25 or newer, and the host runs none")
 
 
+@pytest.mark.matrix
 def test_it_passes_on_a_bare_host_with_nouveau_and_mig(owner):
     host = owner.host
     install_docker(host)
@@ -208,6 +209,7 @@ def test_a_failed_step_leaves_its_row_and_a_capture_but_no_hold(owner):
     assert leftovers(owner.host) == []
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("change", "undo", "message"),
     [

@@ -67,6 +67,7 @@ def test_a_rollout_gives_a_held_container_the_new_driver(host):
     assert_has_gpu(host, "held", NEW)
 
 
+@pytest.mark.matrix
 def test_a_rollback_gives_it_the_earlier_driver(host, tmp_path):
     tasks = tmp_path / "verify.yml"
     library = f"{LIBRARIES}/libnvidia-ml.so.{NEW}"  # an earlier mount leaves an empty file

@@ -172,6 +172,7 @@ def test_a_rollout_changes_the_driver_once_branch_is_a_number(group):
     assert serving.run("docker ps --format={{.Names}}").stdout == "model\n"
 
 
+@pytest.mark.matrix
 def test_the_port_of_an_ordinary_playbook_sets_up_a_bare_host(tmp_path, installed):
     with bare_host(tmp_path) as host:
         add_sources(host)

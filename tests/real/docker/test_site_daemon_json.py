@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import json
 
+import pytest
+
 from tests.real.systemd.host_state import unit_property
 from tests.real.systemd.playbooks import Login
 
@@ -37,6 +39,7 @@ def printed_keys(run):
     return json.JSONDecoder().raw_decode(text)[0] if text else None
 
 
+@pytest.mark.matrix
 def test_no_container_stays_dead_and_the_printed_keys_end_the_loop(host):
     host.run("apt-get update")
     assert printed_keys(Login(host).converge(UNITS)) is None

@@ -86,6 +86,7 @@ def test_the_only_control_node_waits_for_its_api_server_and_not_for_an_evicted_e
     assert not member.node()["spec"].get("unschedulable")
 
 
+@pytest.mark.matrix
 def test_a_plain_reboot_fails_beside_a_job_and_finishes_after_it(member):
     def boot_id():
         return member.read("/proc/sys/kernel/random/boot_id").strip()

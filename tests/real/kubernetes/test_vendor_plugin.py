@@ -22,7 +22,7 @@ PLUGIN = {
 }
 
 
-@pytest.fixture(scope="module", params=["operator", pytest.param("standalone", marks=pytest.mark.matrix)])
+@pytest.fixture(scope="module", params=["operator", "standalone"])
 def worker(control_plane, request):
     member = Worker(f"worker-{secrets.token_hex(3)}", control_plane)
     member.binds.update({**host.binds(), "/opt/bcd/module_utils": str(CHECKOUT / "plugins/module_utils")})
@@ -53,6 +53,7 @@ def roll_out(layout, *hosts, **variables):
     return host.roll_out(*hosts, bcd_converge_units=units, **variables)
 
 
+@pytest.mark.matrix
 def test_a_mig_change_completes_and_a_pod_gets_a_new_device(worker):
     labels = worker.node()["metadata"]["labels"]
     end = roll_out("3g.20gb:2", worker, bcd_rollout_ready_timeout=90)

@@ -135,8 +135,7 @@ def variants(*sources, hold, follows=False):
     ("source", "hold", "follows"),
     [
         ("ubuntu", None, True),
-        ("el9", True, False),
-        *variants("ubuntu", "debian", "nvidia", "el10", "fedora", hold=True),
+        *variants("ubuntu", "debian", "nvidia", "el9", "el10", "fedora", hold=True),
         *variants("debian", hold=None, follows=True),
         *variants("nvidia", "el9", hold=None),  # the pin and the module stream keep the branch
     ],

@@ -107,7 +107,7 @@ def missing_mib(error):
     return int(re.match(r"Free at least (\d+) MiB", error.fix)[1])
 
 
-@on("ubuntu", "el10", matrix=["fedora", "sles"])
+@on("ubuntu", matrix=["el10", "fedora", "sles"])
 def test_an_update_is_refused_until_it_has_just_enough_room(host, manager):
     publish(manager, "570.1-1", libcuda=30)
     install(host, "libcuda")

@@ -18,7 +18,7 @@ def assert_driver(host, version, flavour="open"):
     assert host.running == f"{version} {flavour}"
 
 
-@on("el9", "sles", "ubuntu", matrix=["fedora"])
+@on("el9", "ubuntu", matrix=["sles", "fedora"])
 def test_install_pin_and_change_branch(host, manager):
     converge(host, {"branch": "580"})
     assert_driver(host, NEWER)

@@ -42,7 +42,7 @@ def set_up(host, gpu, version=NEW):
     install(host, f"editor nvidia-driver-cuda-{version}" if "dnf" in host.real.name else "editor nvidia-driver-cuda")
 
 
-@on("ubuntu", "solver3", matrix=["el10", "fedora", "sles"])
+@on("ubuntu", matrix=["solver3", "el10", "fedora", "sles"])
 def test_it_gets_the_updates_of_its_own_branch(host, manager):
     set_up(host, V100)
     publish(manager, NEWER, LATE_595, LATEST)

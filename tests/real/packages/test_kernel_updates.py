@@ -154,6 +154,7 @@ def test_dnf_keeps_the_kernel_back_for_a_locked_prebuilt_driver(stock, kind):
         assert_boots_a_new_kernel(host, NEWER)
 
 
+@pytest.mark.matrix
 def test_a_kernel_waits_for_nvidias_precompiled_kmod(stock):
     host, units = stock("rocky", without=("main",)), {"nvidia-driver": {"branch": "auto", "hold": True}}
     host.real.enable("precompiled-old")

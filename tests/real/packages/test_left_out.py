@@ -55,7 +55,7 @@ def outdated(manager):
     return sorted(set(re.findall(pattern, manager.check(*command.split()), re.MULTILINE)))
 
 
-@on("ubuntu", "solver3", "el10", matrix=["fedora", "sles"])
+@on("ubuntu", matrix=["solver3", "el10", "fedora", "sles"])
 def test_a_conflict_beside_a_lock_and_its_override(host, manager):
     offer(manager, "1-1", openssl="", openssh="", curl="", agent="openssl < 2", database="", plugin="", editor="")
     install(host, "openssl openssh curl agent database plugin editor")
@@ -85,7 +85,7 @@ def test_a_conflict_beside_a_lock_and_its_override(host, manager):
     assert causes(check(host)) == {"Site": outdated(manager)}
 
 
-@on("ubuntu", "solver3", matrix=["el9", "el10", "fedora", "sles"])
+@on("ubuntu", matrix=["solver3", "el9", "el10", "fedora", "sles"])
 def test_a_held_driver_is_a_units_lock_beside_the_sites(host, manager):
     converge(host, {"version": NEW})
     offer(manager, "1-1", editor="")
@@ -173,7 +173,7 @@ def test_another_vendor_is_not_offered(host, manager):
     assert ("editor", "1-1") in manager.installed()
 
 
-@on("el9")
+@on(matrix=["el9"])
 def test_amazon_linux_is_behind_until_the_site_chooses_its_release(host, manager):
     """The repository imitates Amazon's, which has a frozen folder for each release."""
 

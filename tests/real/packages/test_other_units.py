@@ -38,7 +38,7 @@ def test_fabric_manager_follows_the_driver_across_its_rename(manager):
         assert manager.locked() == {name}
 
 
-@on("ubuntu", "solver3", matrix=["el9"])
+@on("ubuntu", matrix=["solver3", "el9"])
 def test_driver_changes_branch_under_a_locked_fabric_manager(host, manager):
     """Both units act on one host's packages and state files. On Ubuntu, Fabric Manager depends on the driver."""
     server = nvswitch_server(manager)

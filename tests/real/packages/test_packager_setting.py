@@ -159,6 +159,7 @@ def roll_out(site, packager, bad_package=None, **options):
     return site.run("rollout", section=section(site.host, packager=packager), hook=break_cuda, rollback=True, **options)
 
 
+@pytest.mark.matrix
 def test_a_change_of_packager_waits_for_a_rollout_which_rolls_back(stock):
     site = stock("ubuntu")
     host = site.host

@@ -116,7 +116,7 @@ def test_a_missing_package_fails_the_reading(host, manager):
         read(host)
 
 
-@on("ubuntu", "solver3")
+@on("ubuntu", matrix=["solver3"])
 def test_an_excluded_package_is_not_removed_for_an_update(host, manager):
     offer(
         manager, "1-1", library="", database="library < 2", editor="library", viewer="library", app="database", tool=""
@@ -141,7 +141,8 @@ def test_a_new_copy_of_a_configuration_file_is_named(host, manager):
     assert "left /etc/editor.conf.dpkg-dist." in warning
 
 
-@pytest.mark.parametrize("hold", [True, pytest.param(False, marks=matrix)])
+@matrix
+@pytest.mark.parametrize("hold", [True, False])
 def test_an_excluded_kernel_stays_back_with_its_module_until_the_next(ubuntu, hold):
     converge(ubuntu, {"branch": "580", "hold": hold})
     before = ubuntu.packages

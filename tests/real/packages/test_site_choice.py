@@ -60,7 +60,7 @@ def choice_of(manager):
     ("source", "choose", "driver", "fix"),
     [
         ("nvidia", run("apt-get -y install nvidia-driver-pinning-570"), f"{EARLIER} open", ""),
-        ("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
+        matrix("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
         matrix("nvidia", run(f"apt-get -y install nvidia-driver-pinning-{OWN}"), f"{OWN} open", ""),
         matrix("ubuntu", prefer("580.95"), f"{OWN} open", "/etc/apt/preferences.d"),
         matrix("ubuntu", prefer("595", -1), f"{NEWER} open", "negative pin"),
@@ -185,7 +185,7 @@ def write_source(host, path, text):
     host.files.pop(STAMP, None)
 
 
-@on("ubuntu", "el9", matrix=["sles"])
+@on("ubuntu", matrix=["el9", "sles"])
 def test_a_source_that_is_off_stays_off(tmp_path, distribution):
     manager = StockManager(tmp_path / "manager", distribution)
     host = GpuHost(manager)

@@ -22,7 +22,8 @@ from tests.unit.lived_in.maintenance import assert_done
 make_site = test_year.make_site
 
 
-@pytest.mark.parametrize("solver", ["3.0", pytest.param("internal", marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("solver", ["3.0", "internal"])
 def test_a_locked_prebuilt_module_is_rolled_out_and_patched(make_site, solver):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host

@@ -265,7 +265,7 @@ def test_a_failed_scriptlet_is_a_warning(host, manager, stage):
     assert "scriptlet of zfs-dkms failed" in of_lua
 
 
-@on("el10", matrix=["fedora"])
+@on(matrix=["el10", "fedora"])
 @pytest.mark.usefixtures("shell_scriptlets")
 def test_the_advice_after_a_killed_dnf(host, manager):
     publish_rpms(manager, "1-1", {"glibc": ["Provides: /bin/sh"], "aaa": [], "zzz": ["Requires: glibc = 1-1"]})

@@ -209,6 +209,7 @@ def test_a_year_under_patch(make_site, name):
     assert not converge(site, units)["changed"]
 
 
+@pytest.mark.matrix
 def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_site):
     site = make_site("ubuntu", secure_boot=True)
     host = site.host

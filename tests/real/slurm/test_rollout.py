@@ -100,6 +100,7 @@ def test_a_job_outlasts_the_first_run_and_the_second_finishes_the_node(cluster):
     wait_until(lambda: cluster.job_state(queued) == "COMPLETED", "the queued job to run")
 
 
+@pytest.mark.matrix
 def test_a_mig_change_of_the_pool_takes_two_runs(cluster):
     given = {**MIG, "bcd_rollout_max_unavailable": "100%"}
     first = host.roll_out(*cluster.nodes, **given)

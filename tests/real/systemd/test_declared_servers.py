@@ -71,6 +71,7 @@ def assert_stopped(output, second):
     assert second.exists(DUE)
 
 
+@pytest.mark.matrix
 def test_only_the_servers_that_fail_at_the_boot_stop_the_pool(hosts, patch):
     first, second = hosts
     first.run(f"echo typo | tee {TYPOS}")

@@ -38,8 +38,9 @@ def violations(kind, planned, months=3, **variables):
     return pool.judge.violations
 
 
-@pytest.mark.sampled
-@pytest.mark.parametrize("kind", QUARTERS)
+@pytest.mark.parametrize(
+    "kind", ["slurm", *(pytest.param(kind, marks=pytest.mark.matrix) for kind in ("kubernetes", "docker"))]
+)
 def test_the_properties_hold(kind):
     assert violations(kind, QUARTERS[kind]()) == {}
 

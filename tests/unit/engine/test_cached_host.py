@@ -131,4 +131,5 @@ def test_writing_a_state_file_forgets_only_that_file_and_its_directories():
 
 def test_no_method_of_the_host_bypasses_the_wrapped_one():
     inherited = {name for name in vars(Host) if not name.startswith("_")} - set(vars(CachedHost))
-    assert inherited == {"predicted", "is_image", "environment", "download"}  # download only calls other methods
+    use_other_methods = {"download", "uptime"}
+    assert inherited == {"predicted", "is_image", "environment", *use_other_methods}

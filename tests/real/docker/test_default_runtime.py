@@ -16,7 +16,8 @@ def toolkit(**settings):
     return {"container-toolkit": {"cdiOnly": False, "runtimes": ["docker"], "cdi": False, **settings}}
 
 
-@pytest.mark.parametrize("host", [pytest.param(20, marks=pytest.mark.matrix), *VERSIONS], indirect=True)
+@pytest.mark.matrix
+@pytest.mark.parametrize("host", [20, *VERSIONS], indirect=True)
 def test_new_containers_follow_the_setting(host):
     assert Login(host).converge(toolkit()).state == "CONVERGED"
     daemon = unit_property(host, "docker", "InvocationID")

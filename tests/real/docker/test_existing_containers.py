@@ -52,6 +52,7 @@ def converge(host, **settings):
     return Login(host).converge({TOOLKIT: settings})
 
 
+@pytest.mark.matrix
 def test_without_a_setting_a_later_container_gets_its_gpus(host):
     host.run("docker rm --force gpus compose")  # nothing on the host shows that anyone uses --gpus
     assert converge(host).state == "CONVERGED"
@@ -59,6 +60,7 @@ def test_without_a_setting_a_later_container_gets_its_gpus(host):
     assert gpus_after_restart(host, ("gpus", "compose")) == {"gpus": GPUS["gpus"], "compose": GPUS["compose"]}
 
 
+@pytest.mark.matrix
 def test_every_container_restarts_with_its_gpu_after_the_readmes_example(host):
     units = manual.units_of("gpus.yml")
     del units["nvidia-driver"]  # this host's driver comes from no package

@@ -164,6 +164,7 @@ def test_the_plays_pass_in_check_mode(group):
     assert changes(group.run([*README[0], "--check"])) == {**dict.fromkeys(GPUS, 0), "gpu-01": 1}  # the job's hold
 
 
+@pytest.mark.matrix
 def test_a_rollout_changes_the_driver_once_branch_is_a_number(group):
     *_bare, serving, _web = group.hosts
     group.set_branch("595")

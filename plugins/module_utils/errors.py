@@ -56,6 +56,10 @@ class Hung(StepFailed):
     """A program timed out."""
 
 
+class Locked(Hung):
+    """Another program has kept a lock of the package manager, so the command has changed nothing."""
+
+
 class Skipped(StepFailed):
     """A step was not started, because its program has already hung in this pass."""
 
@@ -70,6 +74,10 @@ class MirrorOutage(StepFailed):
 
 class DiskFull(StepFailed):
     """Packages do not fit on the disk. Nothing has been installed."""
+
+
+class BadUpdate(StepFailed):
+    """A kernel has failed to install, or a module to build, so other hosts would probably fail too."""
 
 
 class TooLarge(StepFailed):

@@ -247,7 +247,7 @@ class Host:
         """Run the command of a run step. Raises StepFailed, quoting its output, if its status is not in `step.ok`."""
         load_native_modules()
         with publishing(describe_running(step)):
-            answer = self._spawn(step.argv, step.timeout, step.text, None, step.niceness)
+            answer = self._spawn(step.argv, step.timeout, step.text, None, step.in_background)
         if answer.rc not in step.ok:
             raise command_error(self, step, answer)
         return _without_site_urls(self, step.argv, answer)
@@ -264,14 +264,19 @@ class Host:
         timeout: float,
         stdin: str,
         extra: Mapping[str, str] | None = None,
-        niceness: int = 0,
+        in_background: bool = False,
     ) -> Answer:
         path = self.which(argv[0]) or argv[0]
         if "/" in path:
             is_downloader = proxy.DOWNLOADERS.intersection(strip_env(argv)[:1])
             variables = proxy.proxy_variables(os.environ, self._proxy_file()) if is_downloader else {}
             environment = {**self.environment, **variables, **(extra or {})}
-            run = partial(run_program, path, argv, timeout, stdin, environment, niceness)
+            launcher: tuple[str, ...] = ()
+            if in_background:
+                from .background import background_launcher
+
+                launcher = background_launcher(self)
+            run = partial(run_program, path, argv, timeout, stdin, environment, launcher)
             with suppress(FileNotFoundError):
                 return proxy.without_logins(run_when_unlocked(self, run, argv, timeout), variables)
         return Answer(127, "", f"{argv[0]}: command not found")

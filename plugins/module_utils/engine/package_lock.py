@@ -13,7 +13,7 @@ import re
 import signal
 from collections.abc import Callable
 
-from ..errors import Hung, sentence
+from ..errors import Locked, sentence
 from .observations import Answer
 from .polling import Clock, poll
 from .process import PACKAGE_MANAGERS
@@ -35,7 +35,7 @@ LOCKED = (
 def run_when_unlocked(host: Clock, run: Callable[[], Answer], argv: tuple[str, ...], timeout: float) -> Answer:
     """Return the answer of `run`, repeating a package manager's command that finds a lock taken.
 
-    Raises Hung once that has lasted for the command's `timeout` or for WAIT_SECONDS.
+    Raises Locked once that has lasted for the command's `timeout` or for WAIT_SECONDS.
     """
     if PROGRAMS.isdisjoint(strip_env(argv)[:1]):
         return run()
@@ -49,7 +49,7 @@ def run_when_unlocked(host: Clock, run: Callable[[], Answer], argv: tuple[str, .
             error = _lock_error(answer)
         if not error:
             return answer
-    raise Hung(
+    raise Locked(
         f"Another program still holds a lock of the package manager after {wait:g} seconds: {sentence(error)} "
         "Run again when it has finished."
     )

@@ -36,17 +36,22 @@ def short_command(argv: tuple[str, ...]) -> str:
 
 
 def run_program(
-    path: str, argv: tuple[str, ...], timeout: float, stdin: str, environment: Mapping[str, str], niceness: int = 0
+    path: str,
+    argv: tuple[str, ...],
+    timeout: float,
+    stdin: str,
+    environment: Mapping[str, str],
+    launcher: tuple[str, ...] = (),
 ) -> Answer:
-    """Run the executable `path` in / and return its status and output.
+    """Run the executable `path` in / and return its status and output. A `launcher` replaces itself with it.
 
     Raises OSError if it cannot be started. Raises Hung, after signalling its whole process group, if it or a child that
     holds its output outlives `timeout`.
     """
     # No `with`: leaving that block waits for the process, and one that is stuck in the kernel never ends.
     process = subprocess.Popen(  # pylint: disable=consider-using-with
-        argv,
-        executable=path,
+        (*launcher, path, *argv[1:]) if launcher else argv,
+        executable=None if launcher else path,
         stdin=subprocess.PIPE if stdin else subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
@@ -54,9 +59,6 @@ def run_program(
         env=environment,
         start_new_session=True,
     )
-    if niceness:
-        with suppress(PermissionError):  # bcd itself runs at a lower priority still
-            os.setpriority(os.PRIO_PGRP, process.pid, niceness)
     try:
         out, err = process.communicate(stdin.encode(), timeout)
     except subprocess.TimeoutExpired:

@@ -88,7 +88,7 @@ class Step(NamedTuple):
     argv: tuple[str, ...] = ()  # run
     ok: tuple[int, ...] = (0,)  # run: the exit statuses that mean success
     timeout: float = TIMEOUT  # run: seconds
-    niceness: int = 0  # run: as for nice(1)
+    in_background: bool = False  # run: it yields to the host's workloads
     disruption: Disruption = "none"  # the step is held back if this exceeds max_disruption
     group: str = ""
     barrier: bool = False

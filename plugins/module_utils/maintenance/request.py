@@ -25,7 +25,7 @@ from ..engine.predicted_host import PredictedHost
 from ..engine.state_files import StateFiles
 from ..engine.state_format import StateFile
 from ..engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
-from ..errors import BcdError, DiskFull, MirrorOutage, StepFailed
+from ..errors import BadUpdate, BcdError, DiskFull, MirrorOutage, StepFailed
 from ..system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 
 Fields = Mapping[str, Any]
@@ -48,6 +48,8 @@ def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
         return {**_failure(error), "is_outage": True}
     except DiskFull as error:
         return {**_failure(error), "is_disk_full": True}
+    except BadUpdate as error:
+        return {**_failure(error), "is_bad_update": True}
     except BcdError as error:
         return _failure(error)
     return {**result, **(answer or {})}
@@ -362,6 +364,13 @@ def remove_kernel(_host: Host) -> Fields:
         return early_kernel.undo(opened)
 
 
+def keep_running_kernel(_host: Host) -> Fields:
+    from .update import running_kernel
+
+    with open_host(check_mode=False, what="patch") as (opened, _records):
+        return running_kernel.keep_running_kernel(opened)
+
+
 def install_updates(host: Host, scope: Fields) -> Fields:
     from ..system.maintenance import last_update
     from ..system.maintenance.updates import Scope
@@ -406,6 +415,7 @@ CHANGES = _by_name(
     check_toolkit,
     install_kernel,
     remove_kernel,
+    keep_running_kernel,
     install_updates,
     restore,
     check_units,

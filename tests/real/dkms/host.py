@@ -35,7 +35,7 @@ class RealCommands(DriverMachine):
         done = self.debian.run(*argv)
         return Answer(done.returncode, done.stdout, done.stderr)
 
-    def _spawn(self, argv, timeout, stdin, extra=None, _niceness=0):
+    def _spawn(self, argv, timeout, stdin, extra=None, _in_background=False):
         self._change(" ".join(argv))
         return self._call(argv)
 

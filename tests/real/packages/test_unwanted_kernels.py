@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import re
+from functools import partial
 
 import pytest
 
@@ -19,7 +20,7 @@ from tests.unit.lived_in.host import NAME
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.playbooks import Site
 from tests.unit.lived_in.test_rollback_advice import exclusion
-from tests.unit.lived_in.test_update_limits import advised_commands, limit_boot
+from tests.unit.lived_in.test_update_limits import limit_boot
 
 
 class ChoosingHost(AgeingHost):
@@ -31,6 +32,8 @@ class ChoosingHost(AgeingHost):
     def break_builds(self, release):
         """Like DKMS's hook, the script of the deb fails as long as the kernel has a link to its headers."""
         self.unbuildable = release
+        for program in {"rm", "dpkg-divert", "update-grub"} if self.real.name == "apt" else {"grubby"}:
+            self.programs[program] = partial(self._change_default, self.programs.get(program))
         if self.real.name != "apt":
             return
         self.real.write("/boot/config", "")
@@ -40,7 +43,10 @@ class ChoosingHost(AgeingHost):
         hook = f"post-invoke=test ! -e {info}.list || install /var/hook {info}.postinst\n"
         self.real.write("/etc/dpkg/dpkg.cfg.d/hook", hook)
 
-    def follow(self, command):
+    def _change_default(self, usual, host, argv):
+        command = " ".join(argv)
+        if not re.match("rm /lib/modules|dpkg-divert|update-grub|grubby --set-default", command):
+            return usual(host, argv) if usual else Answer(0, "")
         if command.startswith(("rm", "dpkg-divert")):
             self.real.check(*command.replace("/lib/modules", "/var/modules").split())
         elif command == "update-grub":
@@ -49,6 +55,7 @@ class ChoosingHost(AgeingHost):
             assert command == f"grubby --set-default /boot/vmlinuz-{self.release}"
             self.unchosen = (self.unbuildable,)
         self._show_packages(self.real.installed())
+        return Answer(0, "")
 
     def default_kernel(self):
         return [release for release in self.kernels() if release not in self.unchosen][-1]
@@ -105,9 +112,9 @@ def test_the_way_on_from_a_kernel_for_which_the_driver_does_not_build(site, name
     host = site.host
     host.break_builds(kernel_of(name, 12))
     failure = patch_in(site, 12).stats["failed"][NAME]
-    assert ("dpkg" in failure.partition("To go on")[0]) == (name == "ubuntu")
-    for command in advised_commands(failure):
-        host.follow(command)
+    assert ("dpkg" in failure.partition("To patch the pool")[0]) == (name == "ubuntu")
+    assert host.release == kernel_of(name, 0)
+    assert host.machine.loaded == driver_of("580", 12)
     usable = kernel_of(name, 11 if name == "rocky" else 0)  # Rocky still offers the kernels in between
 
     for month in (12, 13):  # the second has a driver, but no kernel
@@ -123,13 +130,7 @@ def test_the_kernel_after_an_unbuildable_one_boots(site, name):
     host = site.host
     host.break_builds(kernel_of(name, 1))
     failure = patch_in(site, 1).stats["failed"][NAME]
-    if name == "ubuntu":  # only the image is set aside, so dpkg still fails
-        host.follow(advised_commands(failure)[0])
-        host.follow("update-grub")
-        failure = site.run("patch", **exclusion(failure)).stats["failed"][NAME]
-    for command in advised_commands(failure):
-        host.follow(command)
-    assert_patched(site.run("patch", **exclusion(failure)))
+    assert site.run("patch", **exclusion(failure)).stats["not_patched"] == {}
 
     assert_patched(patch_in(site, 2, **exclusion(failure)))
     assert host.release == kernel_of(name, 2)

@@ -163,9 +163,9 @@ def test_a_run_step_times_out_after_20_minutes(monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.mark.real_machine
-def test_a_run_step_has_its_niceness() -> None:
-    step = run(("sh", "-c", "read line; nice"), "Print the niceness", stdin="\n")
-    assert Host().act(step._replace(niceness=19)).out == "19\n"
+def test_a_step_in_the_background_is_nice() -> None:
+    step = run(("nice",), "Print the niceness")
+    assert int(Host().act(step._replace(in_background=True)).out) == min(os.nice(0) + 10, 19)
 
 
 def test_a_failed_step_quotes_its_command_and_output() -> None:

@@ -27,7 +27,7 @@ class Installers:
     def lock_for(self, seconds):
         self.locked_until = self.host.clock() + seconds
 
-    def _run(self, _path, argv, _timeout, _stdin, environment, _niceness):
+    def _run(self, _path, argv, _timeout, _stdin, environment, _launcher):
         host = self.host
         if host.clock() < self.locked_until and "-s" not in argv:
             return Answer(100, "", LOCKED)

@@ -112,7 +112,8 @@ class Kernels:
             host.put(f"/boot/initrd.img-{release}", "image")
             if release != self.running:
                 host.put("/run/reboot-required", "*** System restart required ***\n")
-                host.put("/run/reboot-required.pkgs", f"linux-image-{release}\n")
+                requesters = host.text("/run/reboot-required.pkgs") or ""
+                host.put("/run/reboot-required.pkgs", f"{requesters}linux-image-{release}\n")
         self.installed = installed
         self._update_grub(host, ())
 

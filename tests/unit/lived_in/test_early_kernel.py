@@ -12,6 +12,7 @@ import pytest
 from tests.unit.fakes import fake_host
 from tests.unit.fakes.sweeps import sampled_params
 from tests.unit.lived_in.host import LivedInHost
+from tests.unit.lived_in.installers import Installers
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, use_prebuilt_modules
@@ -109,10 +110,61 @@ def test_a_failed_build_costs_no_outage_and_its_advice_works(host, site):
     assert run.has_failed
     assert f"Kernel {NEW_KERNEL} has no NVIDIA module" in run.summary
     assert f"add '{IMAGE}*' to bcd_patch_exclude" in run.summary
+    assert "dkms install" not in run.summary  # the kernel is gone
     assert dict(host.pids) == programs
     assert_boots_as_before(host, packages)
     assert not site.run("patch", bcd_patch_exclude=[f"{IMAGE}*"]).has_failed
     assert IMAGE not in host.apt.versions()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("host", ["workstation"], indirect=True)
+def test_the_advice_for_a_kernel_without_headers_works_after_its_removal(host, site):
+    host.apt.set_up([["linux-image-generic", "linux-generic-", "linux-headers-generic-"]])
+    publish_updates(host, driver=False)
+
+    assert "the headers' metapackage" in site.run("patch").summary
+    assert IMAGE not in host.apt.versions()
+
+    host.apt.set_up([["linux-headers-generic"]])
+    assert_done(site.run("patch"))
+    assert host.kernels.running == NEW_KERNEL
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seconds", [60, 900], ids=["short", "too long"])
+def test_another_installer_stops_no_pool_and_keeps_its_request(request, monkeypatch, tmp_path, seconds):
+    hosts = {name: Workstation() for name in ("gpu-01", "gpu-02")}
+    for host in hosts.values():
+        publish_updates(host, driver=False)
+    pool = Pool("gpus", hosts, monkeypatch, tmp_path)
+    busy = hosts["gpu-01"]
+    lasting = pytest.MonkeyPatch()  # the pool undoes the other one for each host
+    request.addfinalizer(lasting.undo)
+    installers = Installers(busy, lasting)
+    apt_get = busy.programs["apt-get"]
+    requests = []
+
+    def update_libc(host, argv):
+        if "--mark-auto" in argv and "-s" not in argv:
+            installers.lock_for(seconds)
+            host.put(MARKER, "*** System restart required ***\n")
+            host.put(f"{MARKER}.pkgs", "libc6\n")
+        return apt_get(host, argv)
+
+    def hook(name, perform):
+        result = perform()
+        if name == "install_kernel":
+            requests.append(busy.exists(MARKER))
+        return result
+
+    busy.programs["apt-get"] = update_libc
+    run = pool.run("patch", hook=hook)
+
+    assert requests[0]
+    assert hosts["gpu-02"].kernels.running == NEW_KERNEL
+    assert run.has_failed == (seconds == 900)
+    assert "bcd_patch_exclude" not in run.summary
 
 
 @pytest.mark.slow

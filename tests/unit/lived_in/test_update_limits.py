@@ -51,11 +51,6 @@ def limit_boot(host, free_mib, reserved_mib=0):
     host.programs["df"] = df
 
 
-def advised_commands(message):
-    [line] = re.findall(r"To go on without kernel \S+ run `(.*?)`", message)
-    return line.split(" && ")
-
-
 def choose_old_kernel(host):
     host.put(MENU, f'set default="1"\n{host.text(MENU)}')
     host.put("/etc/default/grub.d/site.cfg", f"GRUB_TOP_LEVEL=/boot/vmlinuz-{RELEASE}\n")
@@ -84,23 +79,6 @@ def test_an_undeclared_driver_leaves_only_a_dropped_branch_and_keeps_its_gpus(ho
 
     assert host.apt.versions()["libnvidia-ml1"].startswith(branch)
     assert host.apt.versions()["openssl"] == "2"
-
-
-@pytest.mark.slow
-def test_the_fix_from_a_kernel_without_a_module(host, admin, site):
-    admin.converge(UNITS)
-    publish_updates(host)
-    host.kernels.failing_builds.add(NEW_KERNEL)
-    failure = site.run("patch").stats["failed"][NAME]
-
-    follow(host, f"`{' && '.join(advised_commands(failure))}`")
-    run = site.run("patch", **exclusion(failure))
-
-    assert_done(run)
-    assert run.stats["not_patched"] == {}
-    assert f"Kernel {NEW_KERNEL} is set aside" in run.summary
-    assert host.faults() == []
-    assert admin.converge(UNITS)["section"]["state"] == "CONVERGED"
 
 
 @pytest.mark.slow

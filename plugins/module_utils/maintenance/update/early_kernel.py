@@ -10,13 +10,13 @@ undo that took them along would end the host's kernel updates.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from ...engine.host import Host
 from ...engine.package_lock import WAIT_SECONDS
 from ...engine.step import remove, run
+from ...errors import BadUpdate, Locked, StepFailed
 from ...nvidia.driver import library_version
 from ...nvidia.next_boot.builders import dkms_sources, failed_dkms_log
 from ...nvidia.packages.kernel_lock import selects_kernel
@@ -38,9 +38,10 @@ from .exclusions import kernel_packages
 from .reading import changes_between
 from .system import probe_all
 
-NICENESS = 10  # at 19, jobs that use every core would starve the build
 MODULES = re.compile(r"dkms|kmod-(?!libs)|-kmp-")  # in the name of a package that has kernel modules, or builds them
-REBOOT_FILES = (*MARKERS, "/run/reboot-required.pkgs")
+REQUEST = "/run/reboot-required"
+REQUESTERS = f"{REQUEST}.pkgs"  # each package that asks for the reboot adds its name
+REBOOT_FILES = (*MARKERS, REQUESTERS)
 # apt also upgrades the installed packages of the same source, which on Debian include the kernel's metapackages.
 WITHOUT_SIBLINGS = ("-o", "APT::Get::Upgrade-By-Source-Package=false")
 APT_OPTIONS = (*WITHOUT_SIBLINGS, "--no-install-recommends", "--no-remove", "--mark-auto")
@@ -100,7 +101,10 @@ def _command(manager: str, packages: Sequence[Package]) -> Upgrade:
 
 
 def install(host: Host, installation: Installation, removals: Sequence[Change]) -> None:
-    """Install the kernel, and record it with the `removals` of old ones. Raises StepFailed, and leaves it to `undo`."""
+    """Install the kernel, and record it with the `removals` of old ones.
+
+    Raises BadUpdate, and leaves it to `undo`. Any other StepFailed says nothing about the kernel.
+    """
     before = installed_by_architecture(host, probe_all(host))
     record = EarlyKernel(
         release=installation.release,
@@ -111,8 +115,15 @@ def install(host: Host, installation: Installation, removals: Sequence[Change]) 
     FILE.save(host, record)
     command = installation.command
     step = run(command.command, f"Install kernel {record.release}", ok=command.ok, timeout=TIMEOUT)
-    with _without_markers(host, record.markers):
-        host.act(step._replace(niceness=NICENESS))
+    try:
+        host.act(step._replace(in_background=True))
+    except Locked:
+        FILE.save(host, None)
+        raise
+    except StepFailed as error:
+        _withdraw_request(host, record)
+        raise BadUpdate(error.cause, fix=error.fix) from None
+    _withdraw_request(host, record)
     changes = changes_between(before, installed_by_architecture(host, probe_all(host)))
     FILE.save(host, record._replace(markers=[], changes=[*changes, *removals]))
 
@@ -130,8 +141,11 @@ def undo(host: Host) -> dict[str, object]:
     packages = _present_packages(host, manager, record)
     is_removable = running_release(host) != record.release and _can_remove(host, manager, packages)
     if is_removable:
-        with _without_markers(host, [*record.markers, *_absent_markers(host)]):
+        record = record._replace(markers=[*record.markers, *_absent_markers(host)])
+        try:
             _remove(host, manager, packages, record)
+        finally:
+            _withdraw_request(host, record)
     FILE.save(host, None)
     return {"changed": is_removable, "is_kept": host.exists(f"/boot/vmlinuz-{record.release}"), "failed_builds": logs}
 
@@ -167,11 +181,14 @@ def _absent_markers(host: Host) -> list[str]:
     return [path for path in REBOOT_FILES if not host.exists(path)]
 
 
-@contextmanager
-def _without_markers(host: Host, paths: Sequence[str]) -> Iterator[None]:
-    """Remove a kernel's request for a reboot, on which unattended-upgrades or kured would act."""
-    try:
-        yield
-    finally:
-        for path in filter(host.exists, paths):
-            host.apply(remove(path, f"Remove {path}"))
+def _withdraw_request(host: Host, record: EarlyKernel) -> None:
+    """Remove the kernel's request for a reboot, on which unattended-upgrades or kured would act.
+
+    Another installer may have made one meanwhile, which stays.
+    """
+    own = {"linux-base", *(package["name"] for package in record.packages)}  # Ubuntu's linux-base runs the hooks too
+    requesters = set((host.read(REQUESTERS) or "").split())
+    if host.exists(REQUEST) and not (requesters and requesters <= own):
+        return
+    for path in filter(host.exists, record.markers):
+        host.apply(remove(path, f"Remove {path}"))

@@ -160,7 +160,7 @@ class CanaryResult(NamedTuple):
     failed: Versions | None = None  # it fell sick with these, or went back from them
     sickness: str = ""
     abandoned_kernel: str = ""  # it went back from this one, or has it although it is excluded
-    uninstallable_kernel: str = ""  # it failed to install or to build in service, and no patch has begun since
+    uninstallable_kernel: str = ""  # it or a module failed to install or to build, and no patch has ended since
     is_ignored: bool = False  # by bcd_reboot_ignore_failed, until its next patch
 
 

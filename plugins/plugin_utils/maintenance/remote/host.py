@@ -264,17 +264,26 @@ class RemoteHost(Journal):
         self.remember(SPACE, None)
 
     def install_kernel(self, scope: Scope, release: str) -> None:
-        """Install only the kernel of the last reading, at a low priority."""
+        """Install only the kernel of the last reading, at a low priority. Only its own failure stops the pool."""
         self.say(f"Installing kernel {release} while the host is in service")
-        stop_if(reason_of(self._send_leased("install_kernel", scope=scope._asdict())), "UpdateFailed")
+        result = self._send_leased("install_kernel", scope=scope._asdict())
+        stop_if(reason_of(result), "UpdateFailed", Effect.STOP_POOL if result.get("is_bad_update") else Effect.FAIL)
 
     def remove_kernel(self, release: str, *, is_admitted: bool = True) -> Result:
         """Undo `install_kernel`. Return whether the kernel `is_kept`, and the logs of its `failed_builds`."""
-        self.say(f"Removing kernel {release} again")
+        self.say(f"Removing kernel {release} again", prints=False)
         result = self._send_leased("remove_kernel") if is_admitted else self._send("remove_kernel")
-        stop_if(reason_of(result), "UpdateFailed", Effect.STOP_POOL)
+        stop_if(reason_of(result), "UpdateFailed", prefix=f"Cannot remove kernel {release} again: ")
+        if result["changed"]:
+            self.say(f"Removed kernel {release} again")
         if result["is_kept"]:
             self.say(f"Warning: kernel {release} stays installed. It may be running, or another package may need it.")
+        return result
+
+    def keep_running_kernel(self) -> Result:
+        """Make the running kernel the default if a newer one is broken. Return that one's `release`, or ""."""
+        result = self._send_leased("keep_running_kernel")
+        stop_if(reason_of(result), "UpdateFailed")
         return result
 
     def install_updates(self, scope: Scope) -> Updates:

@@ -36,6 +36,7 @@ from .lines import (
 )
 
 UNDO = "A skipped host loses it again."
+KEEPS_KERNEL = "make the running one the default again."
 
 
 def scope_lines(facts: Facts, scope: Scope) -> list[Line]:
@@ -55,11 +56,13 @@ def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> li
     left_out = expected_left_out(occupancy.facts, request, updates)
     updates = {**updates, "versions": versions_to_boot(occupancy.facts, updates["versions"])}
     early = early_kernel(occupancy.facts, occupancy.options, updates)
+    has_new_kernel = updates["versions"]["kernel"] != occupancy.facts.boot.kernel
     shows_all = occupancy.options.shows_diff
     most = sys.maxsize if shows_all else MAX_NAMES
     return [
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
         ("Still in service", f"remove any old kernels, and install kernel {early}. {UNDO}" if early else ""),
+        ("If the kernel fails", KEEPS_KERNEL if has_new_kernel and not early else ""),
         (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),
         (LEFT_OUT, describe_left_out(intended(left_out), most)),

@@ -34,6 +34,7 @@ from ..model.schedule import ALWAYS
 from ..model.work import WorkKind
 from ..remote.stops import OutsideWindow, Stop
 from ..stages.baseline import record_baseline, record_start
+from ..stages.broken_kernel import describe_failure
 from ..stages.canary import require_canary
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import abort_if_pool_stopped, drain_host, keep_out
@@ -275,6 +276,8 @@ def _with_patch_result(context: Context, outcome: Outcome, begun: PatchRecord, f
         outcome = outcome._replace(
             next_run=NextRun(PATCH, reason="Its patch is an earlier one, so it may lack updates.")
         )
+    if begun.attempt.has_installed and (broken := begun.canary.uninstallable_kernel):
+        return outcome._replace(blocker=describe_failure(context, broken), is_verified=True)
     if begun.attempt.has_installed:
         return outcome._replace(is_patched=not missing(finished.last.left_out), left_out=finished.last.left_out)
     site_updates_itself = not context.work.reboot.request.has_patch

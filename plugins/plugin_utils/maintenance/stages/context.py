@@ -62,6 +62,14 @@ class EarlyKernel:
     release: str = ""
 
 
+@dataclass
+class BrokenKernel:
+    """Why this run has given up a kernel during the outage. Only broken_kernel.py changes it."""
+
+    cause: str = ""
+    retry: list[str] = field(default_factory=list)  # the commands that bring it back
+
+
 @dataclass(frozen=True)
 class Context:
     """One host's maintenance. `start` is its first probe."""
@@ -74,6 +82,7 @@ class Context:
     pause: PauseState = field(default_factory=PauseState)
     gpu_test: GpuTest = field(default_factory=GpuTest)
     early: EarlyKernel = field(default_factory=EarlyKernel)
+    broken_kernel: BrokenKernel = field(default_factory=BrokenKernel)
     installed: list[Updates] = field(default_factory=list)  # by this run
 
     def with_work(self, work: Work) -> Context:

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from ....module_utils.engine.codes import OTHER_MODULE_MISSING
 from ....module_utils.formats.text import join_words
 from ....module_utils.system.maintenance.updates import advise_exclusion
-from ...sentences import sentences
-from ..decide.checks.boot import describe_boot
+from ..decide.checks.boot import boot_causes, describe_boot
 from ..decide.situation import Moment
 from ..decide.work.patch import early_kernel
 from ..model.blocker import UPDATE_FAILED, Blocker, Effect
@@ -28,6 +28,11 @@ from .pause import await_idle
 from .updates import check_updates
 from .watch import update_record
 
+ADD_MODULE = (
+    "Install a package that brings each kernel its module or its headers, such as the headers' metapackage, and run "
+    "again. Or install the module in bcd_patch_tasks."
+)
+
 
 def install_kernel_early(context: Context) -> None:
     """Install the kernel of an admitted host, once its pool has verified it or the host is its canary. Raises Stop."""
@@ -42,11 +47,13 @@ def install_kernel_early(context: Context) -> None:
         _await_jobs(context)
     require_canary(context, updates["versions"], waits=True)
     context.require(Moment.DISRUPTION)
+    context.early.release = release
     try:
         context.host.install_kernel(request.scope, release)
     except Stop as stop:
+        if stop.blocker.effect is not Effect.STOP_POOL:  # such as another installer's lock
+            raise
         raise Stop(_undo_failure(context, release, stop.blocker)) from None
-    context.early.release = release
     _require_working_boot(context, release)
     _record_failure(context, "")
 
@@ -74,17 +81,19 @@ def _require_working_boot(context: Context, release: str) -> None:
     problems = facts.boot.next.menu_problems or facts.boot.next.problems
     if not describe_boot("", problems, context.options):
         return
-    context.early.release = ""
     if context.work.reboot.request.tasks:
         context.host.remove_kernel(release)
+        context.early.release = ""
         return
-    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, sentences(*problems.values()))
+    lacks_module = not problems.keys().isdisjoint(("ModuleMissing", OTHER_MODULE_MISSING))
+    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, boot_causes(problems), ADD_MODULE if lacks_module else "")
     raise Stop(_undo_failure(context, release, blocker))
 
 
 def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
     """Remove a kernel that does not work, and return the failure with the ways on."""
     _record_failure(context, release)
+    context.early.release = ""
     try:
         removal = context.host.remove_kernel(release)
     except Stop as stop:

@@ -33,6 +33,7 @@ from ..model.blocker import GPU_STILL_UNHEALTHY, UNREACHABLE, Blocker, Effect, R
 from ..model.facts import Facts
 from ..model.work import WorkKind
 from ..remote.stops import Stop, stop_if
+from .broken_kernel import give_up_broken_kernel, given_up_kernel, install_despite_kernel
 from .canary import hold_reboot
 from .context import Context
 from .pause import pause_clients
@@ -65,15 +66,23 @@ def patch_host(context: Context, facts: Facts, install: Callable[[Context], list
         host.save_patch(record)
     began_at = int(host.clock())
     try:
-        left_out = install(context)
+        left_out = install_despite_kernel(context, install)
     except Stop as stop:
         raise Stop(_with_boot_problems(context, stop.blocker)) from None
 
     pause_clients(context)  # an upgraded package may have started one
     facts = context.probe(health=True)
+    if give_up_broken_kernel(context, facts):
+        facts = context.probe(health=True)
     context.require(Moment.PATCHED, facts)
     request = context.work.reboot.request
     installed = without_unused_kernel(facts, facts.installed_versions, request.scope.exclude)
+    to_boot = versions_to_boot(facts, installed)
+    broken = given_up_kernel(facts)
+    record = record.with_uninstallable_kernel(broken)
+    if broken:  # to its pool, the host has gone back from these versions
+        installed = to_boot = Versions(kernel=broken, driver=installed["driver"])
+        record = record._replace(canary=record.canary._replace(abandoned_kernel=broken))
     attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     # The site's tasks may change more than packages, so a timer repeats them once before it trusts the digest.
     trusts_digest = context.work.reboot.repeats_patch or not attempt.tasks
@@ -83,7 +92,7 @@ def patch_host(context: Context, facts: Facts, install: Callable[[Context], list
     else:
         last = record.last._replace(
             installed_at=began_at,
-            after=versions_to_boot(facts, installed),
+            after=to_boot,
             left_out=[*unused_kernel(facts, request.scope.exclude), *with_locked_kernel(left_out, facts, request)],
         )
         record = record._replace(attempt=attempt, last=last)
@@ -172,7 +181,7 @@ def finish_request(context: Context, record: PatchRecord, facts: Facts) -> tuple
     versions = ""
     if record.attempt.has_installed:
         versions = verified_versions(facts, record)
-        canary = record.canary._replace(is_ignored=record.canary.is_ignored and not versions)
+        canary = record.canary._replace(is_ignored=record.canary.is_ignored and not versions, uninstallable_kernel="")
         known = [*symptoms(facts), *([NO_WORKING_GPU] if has_no_working_gpu(context, facts) else [])]
         record = record._replace(last=record.last._replace(known=known), canary=canary)
     finished = finished_record(record, facts, context.work.reboot.request, int(context.host.clock()))

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 from .....module_utils.engine.codes import DRIVER_PROBLEMS, OTHER_MODULE_MISSING
@@ -28,6 +29,10 @@ from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 OWN_MACHINE = "Ansible cannot reboot its own machine."
+FIXED_IN_KERNEL = (
+    *("KernelNotConfigured", "KernelMissing", "InitramfsMissing"),
+    *("ModuleMissing", "ModuleMismatch", OTHER_MODULE_MISSING),
+)
 
 
 def next_boot_is_broken(situation: Situation) -> Reason | None:
@@ -98,6 +103,17 @@ def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -
     override = options.variable("without_driver" if comes_up else "ignore_next_boot")
     cause = join_lines(f"{summary}, so the host is not rebooted.", *map(sentences, problems.values()))
     return Reason(cause, f"To reboot anyway, add the extra variable {override}=true.")
+
+
+def boot_causes(problems: Mapping[str, str]) -> str:
+    """Return the problems of a kernel that is given up, without the fixes that need it installed and in the menu."""
+    causes = []
+    for reason, text in problems.items():
+        if reason in FIXED_IN_KERNEL:
+            causes += re.findall(r"(?:Kernel|The boot entry of kernel) \S+ .*?\.(?= |$)", text)
+        else:  # the key and Fabric Manager can be fixed without it, and the next build then signs the module
+            causes.append(re.sub(r", then `dkms [^`]*`", "", text))
+    return sentences(*causes)
 
 
 def mig_would_not_return(situation: Situation) -> Reason | None:

@@ -314,7 +314,7 @@ bench-first: $(VENV)/.develop $(PEERS)/.ready  ## As root: only the first part o
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --first --rounds $(BENCH_ROUNDS)
 
 .PHONY: bench-patch
-bench-patch: $(VENV)/.develop  ## As root: only the second part of bench: a patch and its outage beside a plain playbook; BENCH_OUTAGES='local slow kernel dkms' selects rows
+bench-patch: $(VENV)/.develop  ## As root: only the second part of bench: a patch and its outage beside a plain playbook; BENCH_OUTAGES='local slow kernel dkms driver rollout' selects rows
 	@PYTHONPATH=$(BUILD) $(RUN) tests.bench.run --patch --rounds $(BENCH_ROUNDS) $(if $(BENCH_OUTAGES),--outages $(BENCH_OUTAGES))
 
 .PHONY: bench-release

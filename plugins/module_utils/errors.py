@@ -8,6 +8,8 @@ A message is written for the operator: it states the problem, the value and how 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 FULL_STOPS = (".", "!", "?")
 
 
@@ -78,6 +80,8 @@ class DiskFull(StepFailed):
 
 class BadUpdate(StepFailed):
     """A kernel has failed to install, or a module to build, so other hosts would probably fail too."""
+
+    details: Mapping[str, str] = {}  # for the advice
 
 
 class TooLarge(StepFailed):

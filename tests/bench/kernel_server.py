@@ -80,6 +80,17 @@ apt-get --yes install nvidia-kernel-dkms libnvidia-ml1
 dkms install -k $old nvidia-current/$(ls /var/lib/dkms/nvidia-current | grep ^[0-9])
 rm /etc/dkms/nvidia-current.conf
 """
+# Debian 12's driver is an earlier branch. The real daemon would find no GPU.
+ADD_OLD_DRIVER = ADD_DRIVER.replace(
+    "apt-get --yes install nvidia-kernel-dkms libnvidia-ml1",
+    """echo "deb [trusted=yes] $1 bookworm non-free non-free-firmware" >/etc/apt/sources.list.d/old.list
+printf 'Package: *\\nPin: release n=bookworm\\nPin-Priority: 900\\n' >/etc/apt/preferences.d/old
+apt-get update
+apt-get --yes install nvidia-kernel-dkms libnvidia-ml1 nvidia-smi libcuda1 nvidia-cuda-mps nvidia-persistenced
+ln -sf /dev/null /etc/systemd/system/nvidia-persistenced.service
+rm /etc/apt/sources.list.d/old.list /etc/apt/preferences.d/old""",
+)
+DRIVERS = {"current": ADD_DRIVER, "old": ADD_OLD_DRIVER}
 CLEAN = "apt-get clean; rm -r /var/lib/apt/lists/* /tmp/*"
 LOAD_DRIVER = f"""#!/bin/sh -e
 {gpu_container.SETUP.partition("rm /usr/sbin")[0]}
@@ -98,10 +109,10 @@ WantedBy=multi-user.target
 """
 
 
-def layers(has_driver):
-    """Return the cached folders of the server's root, with the uppermost first."""
+def layers(driver=""):
+    """Return the cached folders of the server's root, with the uppermost first. `driver` is a key of DRIVERS."""
     with_kernel = _add_layer("bench-old-kernel", [stock_server.root()], ADD_KERNEL)
-    return _add_layer("bench-driver", with_kernel, ADD_DRIVER) if has_driver else with_kernel
+    return _add_layer("bench-driver", with_kernel, DRIVERS[driver]) if driver else with_kernel
 
 
 def _add_layer(name, below, commands):
@@ -156,6 +167,7 @@ def add_gpu(server):
     for program, folder in stand_ins.items():
         server.write(f"{folder}/{program}", (PROGRAMS / program).read_text(), 0o755)
     server.write("/usr/local/sbin/modprobe", stock_server.MODPROBE, 0o755)
+    server.run("ln -s modprobe /opt/rmmod; ln -s /opt/rmmod /usr/local/sbin/rmmod")
     server.write("/opt/load-driver", LOAD_DRIVER, 0o755)
     server.write("/etc/systemd/system/gpu.service", GPU_SERVICE)
     server.run("systemctl enable --quiet --now gpu; nvidia-smi -L")

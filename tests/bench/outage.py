@@ -1,10 +1,11 @@
 # Copyright (c) 2026 bettercompute
 # GNU General Public License v3.0+ (see LICENSE or https://www.gnu.org/licenses/gpl-3.0.txt)
 # SPDX-License-Identifier: GPL-3.0-or-later
-"""How long a patch keeps a service stopped, with and without a new kernel, beside a careful plain playbook."""
+"""How long a patch or a rollout keeps a service stopped, beside a careful plain playbook."""
 
 from __future__ import annotations
 
+import json
 import re
 from functools import partial
 from pathlib import Path
@@ -18,6 +19,7 @@ from tests.real.container import run_with_reboots
 from tests.tools.paths import TOP
 
 PLAIN = str(Path(__file__).with_name("plain_patch_with_stop.yml"))
+PLAIN_ROLLOUT = str(Path(__file__).with_name("plain_rollout.yml"))
 SERVICE = f"""[Service]
 ExecStart=sleep infinity
 ExecStartPost=sh -c 'echo "$(date +%%s.%%N) started " >>{CALLS}'
@@ -27,7 +29,10 @@ WantedBy=multi-user.target
 """
 LAST_KERNEL_HOOK = f'#!/bin/sh\necho "$(date +%s.%N) installed $1" >>{CALLS}\n'
 # bcd pauses it as it does a server with a GPU. The watch that follows its start is not part of the figure.
-VARIABLES = '{"bcd_maintenance_pause_services": ["server"], "bcd_maintenance_stable_time": 0}'
+VARIABLES = {"bcd_maintenance_pause_services": ["server"], "bcd_maintenance_stable_time": 0}
+WITHOUT_CUDA = {"bcd_maintenance_verify_gpus": False}  # the real library would find no GPU
+NEW_BRANCH = "550"
+NEW_DRIVER = {"bcd_converge_units": {"nvidia-driver": {"branch": NEW_BRANCH, "open": False}}}
 INDEX = "debian/dists/trixie/main/binary-amd64/Packages.xz"
 
 
@@ -38,33 +43,34 @@ class Row(NamedTuple):
     goal: float | None = None
     limit: int = 0  # apt's, in KiB/s
     has_kernel: bool = False
-    has_driver: bool = False
+    driver: str = ""  # the installed one, as a key of kernel_server.DRIVERS
+    is_rollout: bool = False
 
 
 ROWS = {
     "local": Row("the local mirror"),
     "slow": Row("100 Mbit/s", goal=1.2, limit=100_000_000 // 8 // 1024),
     "kernel": Row("a kernel", goal=0.5, has_kernel=True),
-    "dkms": Row("a kernel and a DKMS build", goal=0.25, has_kernel=True, has_driver=True),
+    "dkms": Row("a kernel and a DKMS build", goal=0.25, has_kernel=True, driver="current"),
+    "driver": Row("a kernel and a driver", goal=0.3, has_kernel=True, driver="old"),
+    "rollout": Row("a rollout of a driver", goal=0.3, has_kernel=True, driver="old", is_rollout=True),
 }
 
 
 def measure(rounds, rows=tuple(ROWS)):
     """Yield the figures of these rows. Every run gets a new server."""
     with patch.scratch_with_key() as scratch:
-        playbooks = {
-            "bcd": (patch.PATCH, TOP / ".build"),
-            "plain": (PLAIN, scratch),
-            "release": (patch.PATCH, install_release(scratch / "release")),
-        }
-        for name in rows:
-            yield from _measure_row(scratch, ROWS[name], playbooks, rounds)
+        release = install_release(scratch / "release")
+        for row in map(ROWS.get, rows):
+            own, plain = ("bettercompute.bcd.rollout", PLAIN_ROLLOUT) if row.is_rollout else (patch.PATCH, PLAIN)
+            playbooks = {"bcd": (own, TOP / ".build"), "plain": (plain, scratch), "release": (own, release)}
+            yield from _measure_row(scratch, row, playbooks, rounds)
 
 
 def _measure_row(scratch, row, playbooks, rounds):
     def run(case, _is_warm_up):
-        with long_step(f"Patching with {row.title}: {case}"):
-            return _patch_server(scratch, row, *playbooks[case], is_kernel_early=case == "bcd")
+        with long_step(f"Maintenance with {row.title}: {case}"):
+            return _maintain_server(scratch, row, *playbooks[case], is_checkout=case == "bcd")
 
     cost = medians(f"Outages with {row.title}", playbooks, rounds, run, warms_up=False)
     bcd = cost["bcd"]["outage"]
@@ -80,25 +86,43 @@ def _measure_row(scratch, row, playbooks, rounds):
     yield Figure("the mirror's measured speed, Mbit/s", cost["plain"]["speed"])
 
 
-def _patch_server(scratch, row, playbook, collections, is_kernel_early):
-    with outdated_server((scratch / "key.pub").read_text(), row.has_kernel, row.has_driver) as server:
+def add_service(server):
+    """Start the service `server`, which logs its starts and stops."""
+    server.write("/etc/systemd/system/server.service", SERVICE)
+    server.run("systemctl enable --quiet --now server")
+
+
+def variables_for(row):
+    return {**VARIABLES, **(WITHOUT_CUDA if row.driver == "old" else {}), **(NEW_DRIVER if row.is_rollout else {})}
+
+
+def _maintain_server(scratch, row, playbook, collections, is_checkout):
+    with outdated_server((scratch / "key.pub").read_text(), row.has_kernel, row.driver) as server:
         server.write("/etc/apt/apt.conf.d/limit", f'Acquire::http::Dl-Limit "{row.limit}";\n')
         server.write("/etc/kernel/postinst.d/zzz-log", LAST_KERNEL_HOOK, 0o755)
-        server.write("/etc/systemd/system/server.service", SERVICE)
-        server.run("systemctl enable --quiet --now server")
+        add_service(server)
         speed = _mirror_speed(server)
         assert len(pending_updates(server)) >= UPDATES
         patch.write_inventory(scratch, server)
         server.write(CALLS, "")
-        run_with_reboots(partial(patch.run, scratch, collections, playbook, "--extra-vars", VARIABLES), server)
-        assert pending_updates(server) == []
+        variables = json.dumps(variables_for(row))
+        run_with_reboots(partial(patch.run, scratch, collections, playbook, "--extra-vars", variables), server)
+        assert row.is_rollout or pending_updates(server) == []
         server.run("systemctl is-active server")
         calls = server.read(CALLS)
-        if row.has_kernel:
-            ready = _kernel_ready_at(server, calls, row.has_driver)
+        if row.driver:
+            _assert_real_module(server)
+        if row.has_kernel and not row.is_rollout:
+            ready = _kernel_ready_at(server, calls, row.driver)
             [stopped] = re.findall(r"(?m)^(\S+) stopped ", calls)
-            assert ready < float(stopped) or not is_kernel_early, calls
+            assert ready < float(stopped) or not is_checkout or row.driver == "old", calls
         return {"outage": _seconds_stopped(calls), "speed": speed}
+
+
+def _assert_real_module(server):
+    vermagic = server.run("modinfo -F vermagic nvidia-current").stdout  # only a real build has one
+    assert vermagic.startswith(server.run("uname -r").stdout.strip() + " "), vermagic
+    assert server.run("nvidia-smi --query-gpu=driver_version").stdout.startswith(f"{NEW_BRANCH}.")
 
 
 def _kernel_ready_at(server, calls, has_driver):
@@ -107,9 +131,6 @@ def _kernel_ready_at(server, calls, has_driver):
     times = re.findall(rf"(?m)^(\S+) installed {re.escape(release)}$", calls)
     assert times, f"This run has not installed kernel {release}:\n{calls}"
     if has_driver:
-        vermagic = server.run("modinfo -F vermagic nvidia-current").stdout  # only a real build has one
-        assert vermagic.startswith(f"{release} "), vermagic
-        server.run("nvidia-smi -L")
         times.append(server.run("stat -c %.9Z $(modinfo -n nvidia-current)").stdout)
     return max(map(float, times))
 
@@ -124,6 +145,8 @@ def _mirror_speed(server):
 def _seconds_stopped(calls):
     """Return the time before and after the reboot. A service that the boot starts has none after it."""
     [stopped, started] = map(float, re.findall(r"(?m)^(\S+) (?:stopped|started) ", calls))
+    if " shutdown " not in calls:  # a rollout has reloaded the driver
+        return started - stopped
     shutdown, reconnected = patch.reboot_times(calls)
     assert stopped < shutdown < started
     return shutdown - stopped + max(started - reconnected, 0)

@@ -50,13 +50,14 @@ def _mirror(status):
         (folder / "status").write_text(status)
         apt = install.private_apt(folder / ".apt", ["trixie"], folder / "status")
         uris = re.findall(r"(?m)^'\S+/debian/(pool/\S+)'", install.run(*apt, "--print-uris", "-y", "dist-upgrade"))
-        for path in ("dists/trixie/InRelease", "dists/trixie/main/binary-amd64/Packages.xz", *uris):
+        indexes = [f"dists/trixie/{name}/binary-amd64/Packages.xz" for name in install.COMPONENTS]
+        for path in ("dists/trixie/InRelease", *indexes, *uris):
             copy = folder / "debian" / unquote(path)
             copy.parent.mkdir(parents=True, exist_ok=True)
             install.run("/usr/lib/apt/apt-helper", "download-file", f"{install.mirror()}/{path}", copy)
         shutil.rmtree(folder / ".apt")
 
-    return install.cached("bench-updates", status, build)
+    return install.cached("bench-updates", (status, install.COMPONENTS), build)
 
 
 def pending_updates(server):
@@ -64,21 +65,24 @@ def pending_updates(server):
 
 
 @contextmanager
-def outdated_server(public_key, has_kernel=False, has_driver=False):
+def outdated_server(public_key, has_kernel=False, driver=""):
     """Start a server with a fresh package index, on which the account `bench` has this ssh key, and sudo.
 
-    With `has_kernel` its update has a new kernel too, for which DKMS builds NVIDIA's module if it `has_driver`.
+    With `has_kernel` its update has a new kernel too. With the `driver` "current", DKMS builds NVIDIA's module for
+    that. With "old", the update also has a new driver.
     """
-    layers = kernel_server.layers(has_driver) if has_kernel else [stock_server.root()]
+    layers = kernel_server.layers(driver) if has_kernel else [stock_server.root()]
     status = _outdated_status(layers[0])
     binds = {"/srv/mirror": _mirror(status), f"{code_cache.SITE}/compiled.pth": os.devnull}
     container = kernel_server.KernelServer(layers, binds) if has_kernel else Container(root=str(layers[0]), binds=binds)
     with container as server:
-        if has_driver:
+        if driver:
             kernel_server.add_gpu(server)
         server.write(f"/{STATUS}", status)
         server.run(stock_server.START, stdin=public_key)
         wait_until(lambda: server.run("ss -Hltn sport 8000").stdout, "the mirror")
+        if driver == "old":
+            server.run(f"sed -i 's/main$/{' '.join(install.COMPONENTS)}/' /etc/apt/sources.list")
         server.run("apt-get update")
         server.write("/opt/shutdown", SHUTDOWN, 0o755)
         for name, program in LOGGED.items():

@@ -19,6 +19,7 @@ from pathlib import Path
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "bettercompute.bcd" / "real"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
+COMPONENTS = ("main", "contrib", "non-free", "non-free-firmware")
 
 
 def run(*argv, timeout=1800, **options):
@@ -111,7 +112,7 @@ def private_apt(state, suites, status=os.devnull):
     system_packages("debian-archive-keyring")
     for path in ("lists/partial", "archives/partial", "debs"):
         (state / path).mkdir(parents=True)
-    sources = [f"deb [signed-by={KEYRING}] {mirror()} {suite} main contrib non-free\n" for suite in suites]
+    sources = [f"deb [signed-by={KEYRING}] {mirror()} {suite} {' '.join(COMPONENTS)}\n" for suite in suites]
     (state / "sources.list").write_text("".join(sources))
     shutil.copyfile(status, state / "status")
     settings = {

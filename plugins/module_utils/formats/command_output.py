@@ -33,7 +33,7 @@ def failure_lines(out: str, err: str, read: Callable[[str], str]) -> list[str]:
         lines[:0] = last_lines(next((line for line in f"{err}\n{out}".splitlines() if DISK_FULL in line), ""))
     log = BUILD_LOG.search(f"{out}\n{err}")
     if log:
-        cause = _first_build_error(read(log[1]))
+        cause = first_build_error(read(log[1]))
         lines.append(f"(from {log[1]}: {cause})" if cause else f"(see {log[1]})")
     return lines
 
@@ -86,7 +86,7 @@ def _first_package_error(out: str) -> list[str]:
     return [] if at is None else last_lines("\n".join(lines[max(at - 2, 0) : at + 2]))
 
 
-def _first_build_error(log: str) -> str:
+def first_build_error(log: str) -> str:
     """Return the compiler's first error, or else make's with the line before it."""
     found = re.search(r"^.*\b(?:error|ERROR): .*", log, re.MULTILINE)
     found = found or re.search(r"^.*\n.*: \*\*\* .*", log, re.MULTILINE)

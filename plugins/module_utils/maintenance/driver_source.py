@@ -32,6 +32,8 @@ from ..nvidia.signed_modules import dkms_key_steps
 from ..system.distribution import distribution
 from ..system.kernel.modules import running_release
 from ..system.kernel.secure_boot import signature_requirement
+from ..system.maintenance.updates import BuildOrder
+from ..system.packages.apt import OWN_ARCHIVES
 from ..system.packages.index import offers, refresh
 from ..system.packages.model import Packages, upstream
 from ..system.packages.probe import detect_manager, probe_packages
@@ -50,6 +52,7 @@ from ..units.nvidia_driver.successors import not_offered_again, versions_before_
 from ..units.nvidia_driver.target import branch_of
 from ..units.nvidia_driver.unit import UNIT as DRIVER
 from .downloads import discard_unless_mid_change, download, downloading_run, resume_downloads
+from .early_build.order import can_build_early, find_order
 from .temporary_source import raise_failure, temporary_source
 
 
@@ -204,6 +207,8 @@ class Offer(NamedTuple):
 
     version: str  # "" if it is not known yet
     needs_new_kernel: bool = False
+    builds_early: bool = False  # as far as that is known without its download
+    early_build: BuildOrder | None = None  # after the download
 
 
 def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles) -> Offer:
@@ -225,12 +230,17 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
         if outcome.pending:  # the repository cannot be read
             raise StepFailed(outcome.pending[0].message)
         version = str(outcome.extra_results.get("version", ""))
+        builds_early = not outcome.extra_results.get("lacks_build") and can_build_early(host)
+        order = None
         if commands := outcome.extra_results.get("downloads"):
             manager = detect_manager(host, distribution(host))
             need = require_space(host.ask, manager, outcome.extra_results["transaction"])
             space = need._asdict() if need.folders else None
             download(host, owner, commands, f"driver {version}", driver=dict(settings), space=space)
-    return Offer(version, needs_new_kernel=bool(outcome.extra_results.get("new_kernel")))
+            if builds_early:
+                order = find_order(host, outcome.extra_results["transaction"], archives=OWN_ARCHIVES)
+    needs_new_kernel = bool(outcome.extra_results.get("new_kernel"))
+    return Offer(version, needs_new_kernel=needs_new_kernel, builds_early=builds_early, early_build=order)
 
 
 def _probe_for_downloads(host: Host, settings: Settings, history: History) -> driver_state.State:
@@ -255,6 +265,7 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
     if observed.library and driver_state.is_installed(target, observed):
         require_offered(builder, observed.companions, history, observed.library)
         builder.add_result("version", observed.library)
+        builder.add_result("lacks_build", True)
         if downloads and not builder.plan().steps:
             plan_downloads(builder, target, None, observed, history)
     elif installation and observed.auto and not target.branch:
@@ -263,6 +274,7 @@ def _plan_target(settings: Settings, observed: driver_state.State, history: Hist
         choice = plan_choice(builder, target, installation._replace(companions=observed.companions), history)
         builder.add_result("version", choice.version if choice else "")
         builder.add_result("new_kernel", choice.new_kernel if choice else "")
+        builder.add_result("lacks_build", bool(choice and choice.set.prebuilt))
         if downloads and choice and not builder.plan().steps:
             plan_downloads(builder, target, choice, observed, history)
     return builder.plan()

@@ -50,6 +50,7 @@ from ..units.mig_layout.site import read_boot_conflicts
 from .abilities import read_abilities
 from .cdi_specs import fragile_cdi_specs
 from .control_node import control_facts
+from .early_build.files import FOLDER as BUILD_FOLDER
 from .other_nodes import drained_by_others
 from .update.rollback_advice import old_kernel_commands
 from .usable import unusable
@@ -85,6 +86,7 @@ def _common_readers(selection: Selection) -> dict[str, FactReader]:
         "patch": lambda context: patch_record.to_fields(patch_record.read_record(context.host)),
         "kept_drain": lambda context: list(kept_drain.FILE.read(context.host) or ()),
         "early_kernel": _early_kernel,
+        "has_early_build": lambda context: context.host.exists(BUILD_FOLDER),
         "patch_watch": lambda context: list(patch_watch.FILE.read(context.host) or ()),
         "pool_notes": _pool_notes,
         "control": lambda context: control_facts(context.host),

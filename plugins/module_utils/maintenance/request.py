@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ..converge.accepted_input import remember_dropped
 from ..converge.result import error_result
@@ -27,6 +27,9 @@ from ..engine.state_format import StateFile
 from ..engine.unit_names import CONTAINER_TOOLKIT, NVIDIA_DRIVER
 from ..errors import BadUpdate, BcdError, DiskFull, MirrorOutage, StepFailed
 from ..system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
+
+if TYPE_CHECKING:
+    from ..system.maintenance.updates import BuildOrder
 
 Fields = Mapping[str, Any]
 
@@ -49,7 +52,7 @@ def maintenance_result(params: Fields, check_mode: bool) -> dict[str, Any]:
     except DiskFull as error:
         return {**_failure(error), "is_disk_full": True}
     except BadUpdate as error:
-        return {**_failure(error), "is_bad_update": True}
+        return {**_failure(error), "is_bad_update": True, **error.details}
     except BcdError as error:
         return _failure(error)
     return {**result, **(answer or {})}
@@ -364,6 +367,23 @@ def remove_kernel(_host: Host) -> Fields:
         return early_kernel.undo(opened)
 
 
+def build_modules(host: Host, order: BuildOrder) -> Fields:
+    from .downloads import discard_unless_mid_change
+    from .early_build import build
+
+    try:
+        return build.build_modules(host, order)
+    except (BadUpdate, DiskFull):
+        discard_unless_mid_change(host)  # a rollout's downloads
+        raise
+
+
+def discard_build(host: Host) -> None:
+    from .early_build import build
+
+    build.discard(host)
+
+
 def keep_running_kernel(_host: Host) -> Fields:
     from .update import running_kernel
 
@@ -415,6 +435,8 @@ CHANGES = _by_name(
     check_toolkit,
     install_kernel,
     remove_kernel,
+    build_modules,
+    discard_build,
     keep_running_kernel,
     install_updates,
     restore,

@@ -18,6 +18,7 @@ from ...engine.host import Host
 from ...engine.root_config import read_host_config
 from ...engine.state_format import STATE
 from ...errors import BcdError
+from ...maintenance.early_build import files as early_build
 from ...operations.metrics import history as metrics
 from ...operations.slurm_gres import record as gres_record
 from ...operations.slurm_gres.files import BEGIN, PROLOG
@@ -53,6 +54,7 @@ REMOVED = (
     CACHE,
     "/var/cache/apt/bcd-archives",
     zypper.OWN_CACHE,
+    early_build.FOLDER,
     "/run/bcd",
     "/run/bcd-device-plugin",
     "/run/bcd-hostconfig",
@@ -177,7 +179,7 @@ def find(host: Host, pattern: str) -> Iterator[str]:
 
 def removed_paths(host: Host) -> list[str]:
     """Return bcd's programs, caches and metrics."""
-    paths = [path for pattern in REMOVED for path in find(host, pattern)]
+    paths = [*early_build.find_overrides(host), *(path for pattern in REMOVED for path in find(host, pattern))]
     if installation.SCRIPT_MARKER in (host.read(installation.SCRIPT) or ""):
         paths.append(installation.SCRIPT)
     downloads = read_downloads(host)

@@ -27,6 +27,7 @@ from ...system.packages.space import Need, require_space, require_space_again
 from ...system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ...system.packages.upgrade_resolver import Resolver, resolver_for
 from ...units.nvidia_driver.settings import AUTO
+from ..early_build.order import find_order
 from . import early_kernel, reading, system
 from .boot_space import initramfs_size, require_boot_space
 from .branch import explain_driver, keep_branch
@@ -74,6 +75,8 @@ def read_updates(
             require_boot_space(host, observed, transaction.installed, outgoing)
         if early := _early_installation(host, observed, scope, forecast):
             forecast.updates["early_kernel"] = early.release
+        if order := find_order(host, transaction, removed_first=forecast.old_kernels.packages):
+            forecast.updates["early_build"] = order
         need = _require_space(host, observed, forecast) if refreshes or downloads else Need()
         if downloads and forecast.updates["changes"]:
             download_driver(host, forecast.driver)

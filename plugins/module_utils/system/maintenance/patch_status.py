@@ -113,7 +113,7 @@ def _wait(host: Host, record: PatchRecord, drain: KeptDrain | None, watch: patch
             message = f"An interrupted patch has installed kernel {early.release}. Run patch again."
         return Wait(code=UNFINISHED, message=message, request=None)
     if release := record.canary.uninstallable_kernel:
-        return Wait(code=UNFINISHED, message=f"Kernel {release} has failed to install or to build.", request=None)
+        return Wait(code=UNFINISHED, message=f"Kernel {release} or its module has failed to install.", request=None)
     code = "" if watch.is_met(record) else watch.code
     if drain and code != TAKEN_OUT:
         return Wait(code=KEPT_DRAIN, message=drain.describe(), request=None)

@@ -69,9 +69,19 @@ class Versions(TypedDict):
     driver: str
 
 
+class BuildOrder(TypedDict):
+    """What a build of NVIDIA's module needs before the outage."""
+
+    archives: list[str]  # the paths of the downloads to unpack
+    size: int  # of their files
+    has_driver: bool  # or else the installed driver is built for a new kernel
+    leaving: list[str]  # the kernels that are removed first
+
+
 class _Optional(TypedDict, total=False):
     space: dict[str, Any]  # the fields of the `Need` of a downloaded update, if that is known
     early_kernel: str  # the release of the update's kernel, if that can be installed before the rest
+    early_build: BuildOrder  # if the update builds NVIDIA's module, and that can be done before it
     inventory_version: str  # the driver's applied `version`, if it is the inventory's and keeps a newer driver back
 
 

@@ -94,10 +94,10 @@ def _repoquery(manager: str, wanted: Iterable[Wanted], *options: str) -> tuple[s
     return ("dnf", "-q", "-C", *unlocked, "repoquery", *backend_for(manager).every, *options, *specs)
 
 
-def cache_folder(ask: Query, manager: str) -> str:
+def cache_folder(ask: Query, manager: str, apt_options: tuple[str, ...] = ()) -> str:
     """Return the folder that receives the downloads, which a site may have moved."""
     if manager == "apt":
-        text = ask(("apt-config", "shell", "cachedir", "Dir::Cache::Archives/d")).out
+        text = ask(("apt-config", *apt_options, "shell", "cachedir", "Dir::Cache::Archives/d")).out
     else:
         configuration = "/etc/zypp/zypp.conf" if manager == "zypper" else "/etc/dnf/dnf.conf"
         text = ask(("grep", "cachedir", configuration)).out

@@ -241,6 +241,12 @@ def _find_shortage(ask: Query, need: Need, download: Download) -> Shortage | Non
     return max((it for it in shortages if it.needed > it.free), key=lambda it: it.needed - it.free, default=None)
 
 
+def available_bytes(ask: Query, folder: str) -> int | None:
+    """Return the space that every user can still fill there, or None if that is unknown."""
+    file_system = _file_system(ask, folder)
+    return file_system.available if file_system else None
+
+
 def _device(ask: Query, folder: str) -> str:
     file_system = _file_system(ask, folder)
     return file_system.device if file_system else ""

@@ -243,6 +243,7 @@ class StoredFacts(NamedTuple):
     has_open_reset: bool = False
     kept_drain: KeptDrain | None = None
     early_kernel: str = ""  # the release that a patch has installed before its outage
+    has_early_build: bool = False  # of NVIDIA's module
     patch_watch: PatchWatch | None = None
     pool_notes: Mapping[str, Note] = {}
 

@@ -136,6 +136,7 @@ def _stored(values: Result) -> StoredFacts:
         has_open_reset=bool(values.get("open_reset")),
         kept_drain=KeptDrain(*values["kept_drain"]) if values.get("kept_drain") else None,
         early_kernel=values.get("early_kernel") or "",
+        has_early_build=bool(values.get("has_early_build")),
         patch_watch=PatchWatch(*values["patch_watch"]) if values.get("patch_watch") else None,
         pool_notes={host: Note(*note) for host, note in (values.get("pool_notes") or {}).items()},
     )

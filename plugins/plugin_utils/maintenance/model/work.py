@@ -14,7 +14,7 @@ from ....module_utils.engine.results import SectionResult, UnitResult
 from ....module_utils.engine.unit_names import GPU_SHARING, K8S_JOIN, restorable
 from ....module_utils.system.maintenance.patch_record import Attempt, PatchRecord
 from ....module_utils.system.maintenance.state import PATCH, REBOOT
-from ....module_utils.system.maintenance.updates import Scope, Updates
+from ....module_utils.system.maintenance.updates import BuildOrder, Scope, Updates
 from ....module_utils.tenants.model import Kind, Tenant, overlaps_any
 from ....module_utils.tenants.table import CLIENTS, POSSIBLE_WORK, Action, blockers
 from ....module_utils.tenants.waivers import Waivers
@@ -84,6 +84,8 @@ class Packages(NamedTuple):
     needs_new_kernel: bool = False  # for that driver
     static_cdi_specs: Sequence[str] = ()  # those that nothing regenerates for a new driver
     manages_cdi_spec: bool = False
+    builds_early: bool = False  # the driver's module
+    early_build: BuildOrder | None = None  # after the download
 
 
 class Change(NamedTuple):

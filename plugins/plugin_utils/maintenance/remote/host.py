@@ -16,7 +16,7 @@ from ....module_utils.system.maintenance.patch_record import PatchRecord, to_fie
 from ....module_utils.system.maintenance.patch_watch import PatchWatch
 from ....module_utils.system.maintenance.pool_notes import Note
 from ....module_utils.system.maintenance.unverified import Baseline, Unverified
-from ....module_utils.system.maintenance.updates import Scope, Updates
+from ....module_utils.system.maintenance.updates import BuildOrder, Scope, Updates
 from ...sentences import sentences
 from ..model.blocker import Effect
 from ..model.options import Options
@@ -136,6 +136,8 @@ class RemoteHost(Journal):
             needs_new_kernel=result["needs_new_kernel"],
             static_cdi_specs=result["static_cdi_specs"],
             manages_cdi_spec=result["manages_cdi_spec"],
+            builds_early=result["builds_early"],
+            early_build=result["early_build"],
         )
 
     def check_toolkit(self, settings: Result) -> Packages:
@@ -279,6 +281,16 @@ class RemoteHost(Journal):
         if result["is_kept"]:
             self.say(f"Warning: kernel {release} stays installed. It may be running, or another package may need it.")
         return result
+
+    def build_modules(self, order: BuildOrder) -> Result:
+        """Build NVIDIA's module at a low priority. Return any `obstacle`, or the `release` for which it fails."""
+        self.say("Building NVIDIA's module while the host is in service")
+        return self._send_leased("build_modules", order=order)
+
+    def discard_build(self) -> None:
+        """Remove what `build_modules` has left. After a failure, the next run does."""
+        if problem := problem_of(self._send("discard_build")):
+            self.say(f"Warning: the next run has to remove the early build of NVIDIA's module. {problem}")
 
     def keep_running_kernel(self) -> Result:
         """Make the running kernel the default if a newer one is broken. Return that one's `release`, or ""."""

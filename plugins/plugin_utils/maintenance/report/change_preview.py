@@ -12,11 +12,12 @@ from ....module_utils.tenants.model import Kind, describe
 from ...sentences import sentences
 from ..decide.decision import Decision
 from ..decide.occupancy import Occupancy
+from ..decide.work.patch import may_build_early
 from ..model.results import Result, problem_of
 from ..model.work import Change, Work
 from ..sequences.rollout import TOO_EARLY
 from ..stages.change import describe_change
-from .lines import NOT_READY, HostPreview, Line
+from .lines import EARLY_BUILD, IN_SERVICE, NOT_READY, HostPreview, Line
 from .units import MAY_REBOOT, MAY_REBOOT_AGAIN, pending_line, reboot_conditions, restore_line
 from .workloads import job_line, label_warning, workload_lines
 
@@ -67,6 +68,8 @@ def _change_lines(occupancy: Occupancy, work: Work) -> list[Line]:
     label = "Drain and change" if work.needs_drain else "Change in service"
     lines = [(label, describe_change(work.change, occupancy.facts)), *reboots]
     if work.needs_drain:
+        if work.change.packages.builds_early and may_build_early(occupancy.facts, occupancy.options):
+            lines.append((IN_SERVICE, EARLY_BUILD))
         lines.append(job_line(occupancy))
         lines += workload_lines(occupancy, reboots=bool(reboots))
         lines.append(("Warning", _container_warning(occupancy)))

@@ -17,6 +17,8 @@ Line = tuple[str, str]  # the label, which may be empty, and the text
 
 UP_TO_DATE = "Up to date"
 PACKAGES = "Packages"
+IN_SERVICE = "Still in service"
+EARLY_BUILD = "build NVIDIA's module at a low priority."
 LEFT_OUT = "Left out on purpose"
 # The labels of the notes from which a next command follows.
 NEEDS_REQUEST = "Reboot needed"

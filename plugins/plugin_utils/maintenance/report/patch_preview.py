@@ -21,11 +21,13 @@ from ....module_utils.system.maintenance.updates import (
 from ...terminal.layout import format_table
 from ..decide.occupancy import Occupancy
 from ..decide.rollback_advice import versions_to_boot
-from ..decide.work.patch import early_kernel, expected_left_out
+from ..decide.work.patch import early_kernel, expected_left_out, may_build_early
 from ..model.facts import Facts
 from ..model.schedule import format_moment
 from ..model.work import Reboot, Request
 from .lines import (
+    EARLY_BUILD,
+    IN_SERVICE,
     LACKS_URGENT,
     LEFT_OUT,
     NOT_DUE,
@@ -48,6 +50,8 @@ def scope_lines(facts: Facts, scope: Scope) -> list[Line]:
     if scope.updates_system:
         spared = "locked or in bcd_patch_exclude" if scope.exclude else "locked"
         lines.append(("Update the system", f"every package that is not {spared}."))
+    if lines and facts.boot.has_debs and facts.nvidia.driver.library:
+        lines.append((IN_SERVICE, f"if the update needs it, {EARLY_BUILD}"))
     return lines
 
 
@@ -57,11 +61,13 @@ def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> li
     updates = {**updates, "versions": versions_to_boot(occupancy.facts, updates["versions"])}
     early = early_kernel(occupancy.facts, occupancy.options, updates)
     has_new_kernel = updates["versions"]["kernel"] != occupancy.facts.boot.kernel
+    builds_early = "early_build" in updates and not early and may_build_early(occupancy.facts, occupancy.options)
     shows_all = occupancy.options.shows_diff
     most = sys.maxsize if shows_all else MAX_NAMES
     return [
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
-        ("Still in service", f"remove any old kernels, and install kernel {early}. {UNDO}" if early else ""),
+        (IN_SERVICE, f"remove any old kernels, and install kernel {early}. {UNDO}" if early else ""),
+        (IN_SERVICE, EARLY_BUILD if builds_early else ""),
         ("If the kernel fails", KEEPS_KERNEL if has_new_kernel and not early else ""),
         (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),

@@ -50,6 +50,7 @@ from ..report.reboot_preview import preview_reboot
 from ..report.reset_preview import preview_reset
 from ..sequences.maintain import PROCEDURES
 from ..stages.assess import check_packages, has_workloads, rollback_check
+from ..stages.early_build import discard_leftover_build
 from ..stages.early_kernel import remove_leftover_kernel
 from ..stages.sample import with_sample
 from ..stages.watch import forget_future_dates, update_record, update_watch
@@ -112,6 +113,7 @@ def assess_host(host: RemoteHost, identity: Identity, facts: Facts, options: Opt
     """Return the entry of one of the run's hosts."""
     if options.playbook == PATCH:
         facts = remove_leftover_kernel(host, facts, options)
+    discard_leftover_build(host, facts, options)
     facts = forget_future_dates(host, facts, options)
     facts = update_record(host, facts, options, record_with_exclusion(facts, options.patch.exclude))
     work = PROCEDURES[options.playbook].assess(host, facts, options, WORK)

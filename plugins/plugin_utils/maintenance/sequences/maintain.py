@@ -29,6 +29,7 @@ from ..remote.stops import Displaced, OutsideWindow
 from ..stages.assess import assess_change, assess_patch, assess_reboot, assess_reset
 from ..stages.canary import save_fault
 from ..stages.context import Context
+from ..stages.early_build import discard_build
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
 from ..stages.sample import with_sample
@@ -78,8 +79,11 @@ def _maintain(host: RemoteHost, options: Options, operation: Operation) -> Outco
     except OutsideWindow as closed:
         state = facts.maintenance
         is_out = state.records.is_kept_out or state.records.is_quarantined
-        return Outcome(closed.blocker, is_unavailable=is_out, keeps_drain=state.waiting is not None)
-    return _with_aftermath(context, end_pause(context, outcome))
+        outcome = Outcome(closed.blocker, is_unavailable=is_out, keeps_drain=state.waiting is not None)
+    else:
+        outcome = _with_aftermath(context, end_pause(context, outcome))
+    discard_build(context, outcome)
+    return outcome
 
 
 def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
@@ -96,6 +100,8 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
         else:  # the blocker may come from the loss of the host
             outcome = outcome._replace(is_unavailable=True)
     for updates in context.installed:
+        if context.broken_kernel.cause:
+            updates["versions"]["kernel"] = context.start.boot.kernel
         updated = describe_changes(context.start.running_versions, updates)
         outcome = outcome._replace(updated=updated, update_warnings=" ".join(updates["warnings"]))
     return outcome._replace(

@@ -14,6 +14,7 @@ from ..model.work import WorkKind
 from ..remote.stops import Stop
 from ..stages.context import Context, raise_blocker
 from ..stages.drain import drain_host
+from ..stages.early_build import build_for_patch
 from ..stages.early_kernel import install_kernel_early, removing_early_kernel
 from ..stages.patch import patch_host
 from ..stages.pause import await_idle, keep_paused
@@ -49,6 +50,7 @@ def _patch(context: Context, decision: Decision) -> Outcome:
         context.require(Moment.DISRUPTION)
         with removing_early_kernel(context):
             install_kernel_early(context)
+            build_for_patch(context)
     except Stop as stop:
         return end_before_drain(context, decision, stop.blocker)
     if failure := check_repair(context):

@@ -27,6 +27,7 @@ from .assess import check_packages, rollback_check
 from .baseline import record_baseline
 from .context import Context, raise_blocker
 from .drain import abort_if_pool_stopped, drain_host
+from .early_build import build_for_rollout
 from .pause import await_idle, pause_idle_host
 from .reboot import reboot_host
 from .release import return_to_service
@@ -63,7 +64,7 @@ def describe_change(change: Change, facts: Facts) -> str:
 
 
 def prepare_change(context: Context) -> None:
-    """Download the packages, and record that the rollout has begun. Raises Stop, with the host untouched."""
+    """Download and build the driver, and record that the rollout has begun. Raises Stop, with the host untouched."""
     host = context.host
     if context.work.change.changes_driver:
         host.say("Downloading the driver", prints=False)
@@ -72,6 +73,7 @@ def prepare_change(context: Context) -> None:
     )
     context.with_work(work).require(Moment.START)
     change = work.change
+    build_for_rollout(context, change.packages.early_build)
     description = describe_change(change, context.start)
     host.say(f"Changing {description}" if change.changing and open_items(change.units) else description)
     # The phase draining would let a later run return the host unverified.

@@ -56,10 +56,11 @@ class GpuTest:
 
 
 @dataclass
-class EarlyKernel:
-    """The kernel that this run has installed before the outage. Only early_kernel.py changes it."""
+class EarlyWork:
+    """What this run has done before the outage. Only early_kernel.py and early_build.py change it."""
 
-    release: str = ""
+    release: str = ""  # the kernel that it has installed
+    has_build: bool = False  # of NVIDIA's module
 
 
 @dataclass
@@ -81,7 +82,7 @@ class Context:
     losses: Losses
     pause: PauseState = field(default_factory=PauseState)
     gpu_test: GpuTest = field(default_factory=GpuTest)
-    early: EarlyKernel = field(default_factory=EarlyKernel)
+    early: EarlyWork = field(default_factory=EarlyWork)
     broken_kernel: BrokenKernel = field(default_factory=BrokenKernel)
     installed: list[Updates] = field(default_factory=list)  # by this run
 

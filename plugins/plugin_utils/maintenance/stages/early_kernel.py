@@ -43,8 +43,7 @@ def install_kernel_early(context: Context) -> None:
     release = early_kernel(context.start, context.options, updates)
     if not release:
         return
-    if context.options.pool.unattended and not (context.cordons or context.has_slurm):
-        _await_jobs(context)
+    await_jobs_of_timer(context)
     require_canary(context, updates["versions"], waits=True)
     context.require(Moment.DISRUPTION)
     context.early.release = release
@@ -55,7 +54,7 @@ def install_kernel_early(context: Context) -> None:
             raise
         raise Stop(_undo_failure(context, release, stop.blocker)) from None
     _require_working_boot(context, release)
-    _record_failure(context, "")
+    record_failure(context, "")
 
     context.host.forget_updates()
     check_updates(context, is_drained=False)
@@ -63,13 +62,14 @@ def install_kernel_early(context: Context) -> None:
     context.require(Moment.DISRUPTION)
 
 
-def _await_jobs(context: Context) -> None:
+def await_jobs_of_timer(context: Context) -> None:
     """Wait before the build, or a timer would repeat it every hour beside a long job. Drain tasks may end that job."""
-    if not context.options.drain.drain_tasks:
+    has_drain = context.cordons or context.has_slurm or context.options.drain.drain_tasks
+    if context.options.pool.unattended and not has_drain:
         await_idle(context)
 
 
-def _record_failure(context: Context, release: str) -> None:
+def record_failure(context: Context, release: str) -> None:
     """Record the kernel that stops the host's pool in later runs too, or with "" that none does."""
     record = context.start.stored.patch.with_uninstallable_kernel(release)
     update_record(context.host, context.start, context.options, record)
@@ -92,7 +92,7 @@ def _require_working_boot(context: Context, release: str) -> None:
 
 def _undo_failure(context: Context, release: str, failure: Blocker) -> Blocker:
     """Remove a kernel that does not work, and return the failure with the ways on."""
-    _record_failure(context, release)
+    record_failure(context, release)
     context.early.release = ""
     try:
         removal = context.host.remove_kernel(release)

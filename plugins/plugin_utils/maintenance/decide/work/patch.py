@@ -109,15 +109,26 @@ def early_kernel(facts: Facts, options: Options, updates: Updates) -> str:
     For days of a kept drain, a reboot by anyone would start it, and a timer would repeat it for as long as a node has
     jobs. A kernel that has failed before is tried in service all the same. A broken boot is left to the whole update.
     """
-    drain = options.drain
-    has_scheduler = (drain.slurm and facts.slurm_node) or (drain.cordons and facts.node)
-    may_wait_long = has_scheduler and (drain.keep_draining or options.pool.unattended)
+    may_wait_long = _has_scheduler(facts, options) and (options.drain.keep_draining or options.pool.unattended)
     boot = facts.boot.next
     if may_wait_long and not facts.stored.patch.canary.uninstallable_kernel:
         return ""
     if facts.maintenance.needs or boot.problems or boot.menu_problems:
         return ""
     return updates.get("early_kernel", "")
+
+
+def may_build_early(facts: Facts, options: Options) -> bool:
+    """Return whether NVIDIA's module may be built before the drain. The result stays for as long as a kept drain.
+
+    Without one, a timer would repeat the build for as long as a node has jobs. One that has failed is tried anyway.
+    """
+    would_repeat = _has_scheduler(facts, options) and options.pool.unattended and not options.drain.keep_draining
+    return not would_repeat or bool(facts.stored.patch.canary.uninstallable_kernel)
+
+
+def _has_scheduler(facts: Facts, options: Options) -> bool:
+    return bool((options.drain.slurm and facts.slurm_node) or (options.drain.cordons and facts.node))
 
 
 def refuse_undeclared_driver(facts: Facts, options: Options, driver: str) -> Reason | None:

@@ -23,7 +23,7 @@ from ...engine.step import remove
 from ...system.systemd.model import SYSTEMD_RUN_DIR, UnitFile
 from ...system.systemd.probe import probe_unit_file
 from ...system.systemd.steps import enable_managed
-from ..boot_service import KUBELETS, MIG_SERVICE, WANTED_BY, render_boot_service
+from ..boot_service import KUBELETS, MIG_SERVICE, WANTED_BY, early_services, not_before, render_boot_service
 
 VENDOR_SERVICE = "bcd-cdi.service"
 USERS = (*KUBELETS, "snap.docker.dockerd.service", "bcd-agent.service", "bcd-device-plugin.service")
@@ -75,6 +75,7 @@ class OrderedService(NamedTuple):
     unit: UnitFile = UnitFile(VENDOR_SERVICE, WANTED_BY)
     generator: File | None = None
     has_systemd: bool = False
+    early: frozenset[str] = frozenset()  # see early_services
 
 
 def generator_path(name: str) -> str:
@@ -84,7 +85,7 @@ def generator_path(name: str) -> str:
 def probe_ordered_service(host: Host, name: str) -> OrderedService:
     """Read the service's files, without running a program."""
     unit = probe_unit_file(host, name, WANTED_BY)
-    return OrderedService(unit, host.file(generator_path(name)), host.exists(SYSTEMD_RUN_DIR))
+    return OrderedService(unit, host.file(generator_path(name)), host.exists(SYSTEMD_RUN_DIR), early_services(host))
 
 
 def render_ordered_service(
@@ -101,7 +102,7 @@ def plan_ordered_service(builder: PlanBuilder, service: OrderedService, text: st
     unit = service.unit
     script = GENERATOR.format(header=HEADER, service=unit.name, pattern=pattern) + DOCKER_RETRY
     ensure_file(builder, generator_path(unit.name), script, service.generator, mode=0o755)
-    ensure_file(builder, unit.path, text, unit.file)
+    ensure_file(builder, unit.path, not_before(text, service.early), unit.file)
     if not unit.enabled:
         builder.add(enable_managed(unit))
 

@@ -19,7 +19,7 @@ from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import remove
 from ...installation import HOLDS_SERVICE
-from ...nvidia.boot_service import BEFORE, WANTED_BY
+from ...nvidia.boot_service import BEFORE, WANTED_BY, early_services, not_before
 from ...nvidia.cdi.boot_order import GENERATOR, USERS, VENDOR_SERVICE, generator_path
 from ...nvidia.cdi.probe import FOLDER, HOLD_PREFIX, vendor_texts
 from ...nvidia.cdi.spec import VENDOR_KIND
@@ -137,6 +137,7 @@ class Watch(NamedTuple):
     files: tuple[File | None, ...] = ()
     has_systemd: bool = False
     has_default_spec: bool = False
+    early: frozenset[str] = frozenset()  # see early_services
 
 
 def find_spec_path(host: Host) -> str:
@@ -153,7 +154,8 @@ def find_spec_path(host: Host) -> str:
 def probe_watch(host: Host) -> Watch:
     """Read the path unit's files, without running a program."""
     unit = probe_unit_file(host, WATCH, WANTED_BY)
-    return Watch(unit, tuple(map(host.file, FILES)), host.exists(SYSTEMD_RUN_DIR), host.exists(OUTPUT))
+    files = tuple(map(host.file, FILES))
+    return Watch(unit, files, host.exists(SYSTEMD_RUN_DIR), host.exists(OUTPUT), early_services(host))
 
 
 def plan_watch(builder: PlanBuilder, watch: Watch, history: History) -> None:
@@ -161,7 +163,7 @@ def plan_watch(builder: PlanBuilder, watch: Watch, history: History) -> None:
     if not (watch.has_systemd or history.is_image):
         return
     for (path, (text, mode)), file in zip(FILES.items(), watch.files):
-        ensure_file(builder, path, text, file, mode=mode)
+        ensure_file(builder, path, not_before(text, watch.early), file, mode=mode)
     start = (START_WATCH,) if watch.has_systemd else ()
     is_new = ensure_file(builder, watch.unit.path, WATCH_TEXT, watch.unit.file, schedules=start)
     if not watch.unit.enabled:

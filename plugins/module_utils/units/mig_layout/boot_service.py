@@ -19,7 +19,7 @@ from ...engine.file_steps import ensure_file, file_matches
 from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder
 from ...engine.unit_names import MIG_LAYOUT as UNIT
-from ...nvidia.boot_service import MIG_SERVICE, render_boot_service
+from ...nvidia.boot_service import MIG_SERVICE, not_before, render_boot_service
 from ...nvidia.gpu import Gpu
 from ...nvidia.mig.model import require_profile
 from ...system.systemd import steps as systemd
@@ -92,9 +92,9 @@ def layout_commands(program: str, selector: str, instances: Iterable[Instance]) 
 def _has_commands(observed: State, lines: list[str]) -> bool:
     """Return whether the service has exactly these commands or, if there are none, is absent."""
     if lines and _leaves_boot_to_site(observed):
-        return file_matches(observed.service.file, render_service(lines, observed.kubelets))
+        return file_matches(observed.service.file, render_service(lines, observed))
     if lines:
-        return observed.service.is_kept(render_service(lines, observed.kubelets))
+        return observed.service.is_kept(render_service(lines, observed))
     return not (observed.service.file or observed.service.enabled)
 
 
@@ -103,10 +103,12 @@ def _leaves_boot_to_site(observed: State) -> bool:
     return bool(observed.site.boot_conflicts) and not observed.service.enabled
 
 
-def render_service(lines: Iterable[str], kubelets: Iterable[str] = ()) -> str:
+def render_service(lines: Iterable[str], observed: State) -> str:
     """Return the unit file."""
     condition = f"ConditionPathExistsGlob=!{INSTANCES}"
-    return render_boot_service("MIG instances of the NVIDIA GPUs", lines, kubelets, condition=condition, minutes=10)
+    description = "MIG instances of the NVIDIA GPUs"
+    text = render_boot_service(description, lines, observed.kubelets, condition=condition, minutes=10)
+    return not_before(text, observed.early)
 
 
 def _update_service(
@@ -122,7 +124,7 @@ def _update_service(
     if _has_commands(observed, lines) and DAEMON_RELOAD not in history.follow_ups:
         return
     service = observed.service
-    text = render_service(lines, observed.kubelets)
+    text = render_service(lines, observed)
     if lines and _leaves_boot_to_site(observed):
         needs_reload = ensure_file(builder, service.path, text, service.file, schedules=(DAEMON_RELOAD,))
     elif lines:

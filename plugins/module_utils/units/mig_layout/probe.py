@@ -12,7 +12,7 @@ from ...engine.unit_names import MIG_LAYOUT
 from ...errors import Refused
 from ...nvidia import gpu_operator
 from ...nvidia.blockers import ResetBlockers
-from ...nvidia.boot_service import KUBELETS, WANTED_BY, smi_path
+from ...nvidia.boot_service import KUBELETS, WANTED_BY, early_services, smi_path
 from ...nvidia.gpu import MODES, NOT_SUPPORTED, Gpu
 from ...nvidia.gpu_index import remaining_gpus
 from ...nvidia.mig.layout_syntax import ALL, MIG_OFF, Layout
@@ -74,6 +74,7 @@ def probe(host: Host, settings: Settings | None, _history: History) -> State:
         service=probe_unit_file(host, SERVICE, WANTED_BY, ask=has_unit_file),
         systemd=manager,
         kubelets=tuple(service for service in KUBELETS if service in enabled),
+        early=early_services(host),
         program=smi_path(host),
         site=site,
     )

@@ -79,6 +79,7 @@ class State(NamedTuple):
     program: str = ""
     taken: tuple[Gpu, ...] = ()  # by the vfio unit
     kubelets: tuple[str, ...] = ()  # the enabled services that run a kubelet
+    early: frozenset[str] = frozenset()  # see early_services
     before_reset: Mapping[str, tuple[Instance, ...]] = {}  # by UUID; set by gpu_reset
     site: Site = Site()
     requests: Mapping[str, tuple[str, ...]] = {}  # the devices of each running Docker container

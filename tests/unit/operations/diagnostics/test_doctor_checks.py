@@ -556,7 +556,7 @@ def test_findings_are_sorted_and_the_worst_sets_the_state() -> None:
 def test_system_updates_are_reported_only_with_evidence() -> None:
     assert of("gpu-requests") == []
     assert of("daemon-reload") == []
-    assert of("runtimes") == []
+    assert of("runtimes") == of("boot-order") == []
     assert of("driver-upgrades") == of("driver-locks") == of("kernel-updates") == of("next-kernel") == []
     assert of("old-kernels") == []
     assert [level for level, _message in of("next-kernel", next_boot=NextBoot("6", has_module=True))] == ["ok"]

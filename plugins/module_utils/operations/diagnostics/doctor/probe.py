@@ -84,6 +84,7 @@ from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
+from .boot_order import check_boot_order
 from .dcgm import probe_dcgm
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_cut_off, probe_gpu_requests
@@ -173,6 +174,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         lock=_probe_part(probe_lock, host),
         clock=_probe_part(probe_clock, host),
         failed=_probe_part(find_failed_services, host),
+        boot_order=_probe_part(check_boot_order, host),
     )
 
 

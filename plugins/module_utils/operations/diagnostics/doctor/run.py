@@ -47,6 +47,7 @@ CHECKS: dict[str, Check] = {
     "gpu-requests": gpu_requests,
     "daemon-reload": daemon_reload,
     "runtimes": lambda snapshot: snapshot.runtimes,
+    "boot-order": lambda snapshot: snapshot.boot_order,
 }
 
 

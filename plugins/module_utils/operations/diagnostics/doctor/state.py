@@ -286,3 +286,4 @@ class Snapshot(NamedTuple):
     lock: Lock = Lock()
     clock: str = ""  # whether the clock is synchronised: "yes", "no", or "" if unknown
     failed: tuple[str, ...] = ()  # bcd's boot services that failed
+    boot_order: tuple[CheckResult, ...] = ()

@@ -38,8 +38,8 @@ options:
             description:
               - The PCI address of a GPU, with a four-digit or eight-digit domain, such as V(0000:17:00.0). Quote it in
                 YAML.
-              - Or a PCI ID such as V(10de:2330), for every GPU that has it. The ID of another function of a selected
-                GPU, such as its audio, is accepted and selects nothing more.
+              - Or a PCI ID such as V(10de:2330), for every GPU that has it. The address or ID of another function
+                of a selected GPU, such as its audio, is accepted and selects nothing more.
             type: str
           index:
             description: The index that the GPU has in C(nvidia-smi) while this module has taken no GPU.

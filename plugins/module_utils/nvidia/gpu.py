@@ -76,7 +76,7 @@ class Gpu(NamedTuple):
     taken_before: int = 0  # the GPUs at lower addresses that the vfio unit has taken; a selector counts them
     lent_before: str = ""  # the address of a GPU before it that another program has moved to vfio-pci in this boot
     pci_id: str = ""  # "10de:2684"; see pci.with_pci_ids
-    function_ids: tuple[str, ...] = ()  # the PCI IDs of its other functions, such as its audio
+    functions: tuple[tuple[str, str], ...] = ()  # the address and PCI ID of each other function, such as its audio
 
     @property
     def selector_index(self) -> int:
@@ -155,7 +155,7 @@ def matches(select: Select, gpu: Gpu) -> bool:
     if select.kind == "uuid":
         return wanted.lower() == gpu.uuid.lower()
     if select.kind == "pci":
-        return normalize_pci_address(wanted) == normalize_pci_address(gpu.pci)
+        return is_address(select, gpu.pci)
     if select.kind == BY_PCI_ID:
         return wanted == gpu.pci_id
     return fnmatchcase(gpu.name, wanted)
@@ -167,15 +167,22 @@ def first_match(selects: tuple[Select, ...], gpu: Gpu) -> int | None:
 
 
 def names_function(select: Select, selects: Sequence[Select], gpus: Iterable[Gpu]) -> bool:
-    """Return whether the selector is the ID of another function of a selected GPU, as in a list for vfio-pci's `ids`.
+    """Return whether the selector names another function of a selected GPU, as a list from `lspci` does.
 
-    Such an ID selects nothing, because GPUs of different models share it.
+    It selects nothing by itself: GPUs of different models share such an ID.
     """
     return any(_is_function_of(select, gpu) and first_match(tuple(selects), gpu) is not None for gpu in gpus)
 
 
 def _is_function_of(select: Select, gpu: Gpu) -> bool:
-    return select.kind == BY_PCI_ID and select.value in gpu.function_ids
+    if select.kind == "pci":
+        return any(is_address(select, address) for address, _pci_id in gpu.functions)
+    return select.kind == BY_PCI_ID and any(select.value == pci_id for _address, pci_id in gpu.functions)
+
+
+def is_address(select: Select, address: str) -> bool:
+    """Return whether the selector is this PCI address, in any spelling."""
+    return select.kind == "pci" and normalize_pci_address(str(select.value)) == normalize_pci_address(address)
 
 
 def is_unmatched(select: Select, selects: Sequence[Select], gpus: Collection[Gpu]) -> bool:
@@ -299,7 +306,8 @@ def describe_unmatched(where: str, select: Select, gpus: Sequence[Gpu]) -> str:
     if not gpus:
         candidates = "This host has no NVIDIA GPU."
     if owner := next((gpu for gpu in gpus if _is_function_of(select, gpu)), None):
-        candidates = f"It belongs to another function of GPU {owner.pci}, such as its audio. Add {owner.pci_id}."
+        missing = owner.pci_id if select.kind == BY_PCI_ID else owner.pci
+        candidates = f"It belongs to another function of GPU {owner.pci}, such as its audio. Add {missing}."
     return f"{where} ({select}) matches no GPU. {candidates}"
 
 

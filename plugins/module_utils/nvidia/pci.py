@@ -68,12 +68,14 @@ def subsystem_id(host: Host, gpu: PciGpu) -> int:
 
 
 def with_pci_ids(host: Host, gpu: Gpu) -> Gpu:
-    """Return the GPU with the IDs by which a selector can name it. One that has left the bus has none."""
+    """Return the GPU with the IDs and functions by which a selector can name it. One that has left the bus has none."""
     address = kernel_address(gpu.pci)
     others = [name for name in host.names(BUS) if name != address and name[:-1] == address[:-1]]
     pci_id = _read_pci_id(host, address)
-    function_ids = {_read_pci_id(host, name) for name in others} - {"", pci_id}
-    return gpu._replace(pci_id=pci_id, function_ids=tuple(sorted(function_ids)))
+    functions = {name: _read_pci_id(host, name) for name in sorted(others)}
+    return gpu._replace(
+        pci_id=pci_id, functions=tuple((name, found) for name, found in functions.items() if found not in ("", pci_id))
+    )
 
 
 def _read_pci_id(host: Host, address: str) -> str:

@@ -21,7 +21,7 @@ from ...errors import Refused
 from ...installation import SCRIPT
 from ...nvidia.blockers import restore_reset_blockers, stop_reset_blockers
 from ...nvidia.chips import is_vfio_driver
-from ...nvidia.gpu import EVERY_GPU, describe_unmatched, is_unmatched
+from ...nvidia.gpu import EVERY_GPU, describe_unmatched, is_address, is_unmatched
 from ...nvidia.gpu_index import moved_gpu
 from ...nvidia.pci import BUS, VFIO_SCRIPT
 from ...nvidia.smi.client import SMI
@@ -116,6 +116,8 @@ def _check_selectors(builder: PlanBuilder, settings: Settings, observed: State) 
             return False
         if not is_matched:
             raise Refused(describe_unmatched(where, select, observed.gpus))
+        if any(is_address(select, address) for card in observed.selected for address in card.staying_functions):
+            raise Refused(f"{where} ({select}) is not in the IOMMU group of its GPU, so it would not move. Remove it.")
     return True
 
 

@@ -60,6 +60,12 @@ class Card(NamedTuple):
         return all(function.is_on_vfio for function in self.functions)
 
     @property
+    def staying_functions(self) -> set[str]:
+        """The addresses of its functions that are in another IOMMU group, and keep their drivers."""
+        moving = {function.address for function in self.functions}
+        return {address for address, _pci_id in self.gpu.functions if self.group and address not in moving}
+
+    @property
     def is_on_nvidia(self) -> bool:
         """Whether the NVIDIA driver has the GPU."""
         return any(function.driver == "nvidia" for function in self.functions)

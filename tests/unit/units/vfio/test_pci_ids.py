@@ -51,6 +51,24 @@ def test_an_id_takes_every_gpu_that_has_it_and_the_audio_id_takes_no_other(gpus,
     assert second_pass_is_quiet(UNIT, host, vfio(gpus)).warnings == ()
 
 
+@pytest.mark.parametrize("driver", [True, False])
+@pytest.mark.parametrize("gpus", [[FIRST, "0000:17:00.1"], ["00000000:17:00.1", 0]])
+def test_the_address_of_a_selected_gpus_audio_is_accepted(gpus, driver):
+    host = Hypervisor(driver=driver)
+    assert check_is_truthful(UNIT, lambda: host, vfio(gpus)).state == "converged"
+    assert on_vfio(host) == [FIRST, "0000:17:00.1"]
+    assert second_pass_is_quiet(UNIT, host, vfio(gpus)).warnings == ()
+
+
+def test_an_audio_function_that_would_not_move_is_refused():
+    host = Hypervisor()
+    host.add_device("0000:17:00.1", 99, "0x10de", "0x040300")
+    message = converge_unit(UNIT, host, vfio([FIRST, "0000:17:00.1"])).failure.message
+    assert "is not in the IOMMU group of its GPU" in message
+    assert on_vfio(host) == []
+    assert converge_unit(UNIT, host, vfio([FIRST])).state == "converged"
+
+
 def test_check_mode_names_the_moves():
     check_is_truthful(UNIT, Hypervisor, vfio([GEFORCE, AUDIO]))
 
@@ -80,6 +98,8 @@ def test_a_host_keeps_its_own_ids_line_and_its_guest():
         (["10de:2330"], f"matches no GPU. This host's GPUs have the PCI IDs {GEFORCE}, {WORKSTATION}."),
         ([GEFORCE, "10de:22a3"], "gpus[1].select (PCI ID '10de:22a3') matches no GPU."),
         ([AUDIO], f"It belongs to another function of GPU {FIRST}, such as its audio. Add {GEFORCE}."),
+        ([FIRST, "0000:28:00.1"], f"It belongs to another function of GPU {SECOND}, such as its audio. Add {SECOND}."),
+        ([FIRST, "0000:17:00.2"], "matches no GPU. This host's GPUs have the PCI addresses"),
     ],
 )
 def test_an_id_without_a_gpu_is_refused(gpus, message):

@@ -19,8 +19,8 @@ description:
   - Restarts the others only if they run and their configuration changed. A configuration that the runtime cannot read
     is refused. If containerd does not respond after the restart, its previous files are restored, and the same change
     is not retried until the next boot.
-  - Restarts a running k3s or RKE2 that lacks the C(nvidia) runtime, for which they look only when they start. Their
-    pods keep running.
+  - Restarts a running k3s or RKE2 that has no working C(nvidia) runtime, also from drop-ins. Their pods keep running.
+  - Waits for a CRI-O that fails to start, unless the host uses another runtime and O(runtimes) is omitted.
   - With O(state=unmanaged), the toolkit, its package locks, the runtime configuration and the CDI spec stay in place.
     Only O(default_runtime) is undone.
 options:

@@ -31,6 +31,11 @@ def with_cdi_spec_dir(folders: Any) -> list[str] | None:
     return None if CDI_SPEC_DIR in directories else [*directories, CDI_SPEC_DIR]
 
 
+def is_missing_binary(host: Host, binary: str) -> bool:
+    """Return whether a runtime's program is a path that does not exist. The toolkit's own may be yet to come."""
+    return binary.startswith("/") and binary != NVIDIA_RUNTIME_BINARY and not host.exists(binary)
+
+
 def programs(host: Host) -> dict[str, str]:
     """Return the executable of each installed runtime, by runtime name."""
     return {name: path for name in RUNTIMES if (path := host.which(PROGRAMS[name])) is not None}

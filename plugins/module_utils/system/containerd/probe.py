@@ -15,7 +15,7 @@ from ...engine.polling import poll
 from ...engine.predicted_host import deferred
 from ...errors import StepFailed, Unreadable
 from ...formats import toml
-from ..container_runtime import NVIDIA_RUNTIME_BINARY
+from ..container_runtime import is_missing_binary
 from ..systemd.model import ACTIVE_STATES, SYSTEMD_RUN_DIR
 from ..systemd.probe import probe_service, unit_state
 from .cni import folders_with_plugins
@@ -83,6 +83,12 @@ def probe_containerd(host: Host, daemon: bool = True) -> Containerd:
     return with_daemon(host, observed)
 
 
+def imported_files(host: Host, path: str, text: str) -> tuple[DropIn, ...]:
+    """Return the files that a distribution's own configuration imports, in order. Raises Refused for invalid TOML."""
+    direct = _resolve_imports(host, path, _imports(toml.parse(text, path)), "")
+    return _read_imports(host, direct, path)[0]
+
+
 def has_cgroupfs_pods(host: Host) -> bool:
     """Whether this boot's kubelet uses the cgroupfs driver. Its pods do not start in a runtime with the other one."""
     return any(host.exists(path) and not host.exists(f"{path}.slice") for path in CGROUPFS_PODS)
@@ -94,9 +100,7 @@ def _missing_binaries(host: Host, texts: Iterable[tuple[str, str]]) -> tuple[str
     for path, text in texts:
         options = nvidia_options_in(toml.parse(text, path))
         named += [str(options[key]) for key in spellings(options, BINARY_NAME)]
-    return tuple(
-        path for path in named if path.startswith("/") and path != NVIDIA_RUNTIME_BINARY and not host.exists(path)
-    )
+    return tuple(path for path in named if is_missing_binary(host, path))
 
 
 def _socket_address(texts: Iterable[tuple[str, str]]) -> str:

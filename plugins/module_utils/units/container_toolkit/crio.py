@@ -14,13 +14,15 @@ from ...engine.observations import File
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import fail, remove, write
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
-from ...errors import Refused
+from ...errors import BcdError, Refused
 from ...formats import toml
 from ...formats.toml import render
 from ...system.container_runtime import (
     NVIDIA,
     NVIDIA_RUNTIME_BINARY,
+    installed,
     is_down_after_restart,
+    is_missing_binary,
     refuse_link,
     restart,
     restart_follow_up,
@@ -29,6 +31,8 @@ from ...system.container_runtime import (
 )
 from ...system.containerd.merge import PLAIN_BINARIES, Table, strings, table_at
 from ...system.containerd.validation import describe_differences
+from ...system.kubernetes.kubelet import find_kubelet
+from ...system.systemd.probe import probe_service
 from ...system.systemd.steps import control
 from .config import CONFIG, Repair, parse_toolkit_config
 
@@ -50,6 +54,7 @@ class CrioConfig(NamedTuple):
     files: tuple[tuple[str, str], ...]
     drop_in: File | None
     has_low_level_runtime: bool = True  # nvidia-container-runtime finds the runc or crun that it wraps
+    missing_binary: str = ""  # the program that the other files give the nvidia runtime, if it does not exist
 
     def has_key(self, key: str) -> bool:
         """Return whether bcd's drop-in sets this key."""
@@ -72,6 +77,48 @@ def low_level_repair(host: Host) -> Repair | None:
 def _low_level_runtimes(host: Host) -> list[str]:
     table = table_at(parse_toolkit_config(host.read(CONFIG) or ""), RUNTIME_TABLE) or {}
     return list(strings(table.get("runtimes"))) or ["runc", "crun"]
+
+
+def find_missing_binary(host: Host, observed: CrioConfig) -> str:
+    """Return the program of the site's nvidia runtime if it is gone, or ""."""
+    try:
+        binary = _nvidia_binary(_effective_config(observed, ""))
+    except Refused:  # `plan_crio` reports invalid TOML, without stopping the other runtimes
+        return ""
+    return binary if is_missing_binary(host, binary) else ""
+
+
+def _nvidia_binary(config: Table) -> str:
+    return str((table_at(config, "runtimes", NVIDIA) or {}).get("runtime_path", ""))
+
+
+def is_failing(host: Host, *, is_named: bool) -> bool:
+    """Return whether CRI-O has failed or is still trying to start, and is no leftover that the settings omit."""
+    if probe_service(host, f"{CRIO_SERVICE}.service").active not in ("failed", "activating"):
+        return False
+    return is_named or not _uses_other_runtime(host)
+
+
+def _uses_other_runtime(host: Host) -> bool:
+    try:
+        kubelet = find_kubelet(host)
+    except BcdError:
+        return False
+    if kubelet is None:
+        return bool({"containerd", "docker"}.intersection(installed(host)))
+    # A kubelet exits without its runtime, and its socket may then be only the default.
+    return CRIO_SERVICE not in kubelet.runtime_socket and host.exists(kubelet.runtime_socket)
+
+
+def wait_for_crio(builder: PlanBuilder, history: History) -> None:
+    """Wait for a failing CRI-O, unless bcd's own restart has left it so: `plan_crio` undoes that."""
+    if not is_down_after_restart(CRIO_SERVICE, history):
+        builder.wait_for_site(
+            f"{UNIT}: CRI-O has not started, so no pod gets the {NVIDIA} runtime.\n"
+            f"Check journalctl -u {CRIO_SERVICE}, fix the cause, and run systemctl restart {CRIO_SERVICE}.\n"
+            "If CRI-O is not in use, list the other runtimes in runtimes.",
+            in_spec="progressing",
+        )
 
 
 def plan_crio(
@@ -127,11 +174,11 @@ def _plan_rollback(builder: PlanBuilder, observed: CrioConfig, rejected: str, hi
 
 def render_drop_in(observed: CrioConfig, *, cdi: bool, default_runtime: bool) -> str:
     """Return the drop-in, or "" if none is needed. Raises Refused if a later file would override it."""
-    missing = _missing_keys(_effective_config(observed, ""), cdi, default_runtime)
+    missing = _missing_keys(_effective_config(observed, ""), cdi, default_runtime, observed.missing_binary)
     if not missing:
         return ""
     text = HEADER + render({"crio": {"runtime": missing}})
-    if _missing_keys(_effective_config(observed, text), cdi, default_runtime):
+    if _missing_keys(_effective_config(observed, text), cdi, default_runtime, observed.missing_binary):
         raise Refused(
             f"{UNIT}: {observed.files[-1][0]} is read after {CRIO_DROP_IN} and overrides it. Remove the {NVIDIA} "
             f"runtime, {DEFAULT_KEY} and {CDI_KEY} from that file."
@@ -155,14 +202,15 @@ def configured_default(observed: CrioConfig) -> str:
     return str(_effective_config(observed, drop_in).get(DEFAULT_KEY, ""))
 
 
-def _missing_keys(config: Table, cdi: bool, default_runtime: bool) -> Table:
+def _missing_keys(config: Table, cdi: bool, default_runtime: bool, missing_binary: str) -> Table:
     missing: Table = {}
     if default_runtime and config.get(DEFAULT_KEY) != NVIDIA:
         missing[DEFAULT_KEY] = NVIDIA
     if cdi and CDI_KEY in config and (folders := with_cdi_spec_dir(config[CDI_KEY])):
         missing[CDI_KEY] = folders
     nvidia = table_at(config, "runtimes", NVIDIA) or {}
-    if str(nvidia.get("runtime_path", "")).rpartition("/")[2] in PLAIN_BINARIES:
+    binary = _nvidia_binary(config)
+    if binary.rpartition("/")[2] in PLAIN_BINARIES or binary == missing_binary:
         runtime = {**_monitor_keys(config), **nvidia, "runtime_path": NVIDIA_RUNTIME_BINARY, "runtime_type": "oci"}
         missing["runtimes"] = {NVIDIA: runtime}
     return missing

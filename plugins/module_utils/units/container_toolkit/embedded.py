@@ -17,8 +17,12 @@ from ...engine.host import Host
 from ...engine.plan import History, PlanBuilder, follow_up
 from ...engine.step import Effect
 from ...engine.unit_names import CONTAINER_TOOLKIT as UNIT
-from ...errors import BcdError
+from ...errors import BcdError, Refused, StepFailed
+from ...formats import toml
 from ...nvidia import gpu_operator
+from ...system.container_runtime import NVIDIA, NVIDIA_RUNTIME_BINARY, is_missing_binary
+from ...system.containerd.merge import BINARY_NAME, PLAIN_BINARIES, RUNC, RUNC_TYPES, spellings, table_at
+from ...system.containerd.probe import imported_files
 from ...system.containerd.restart import RESTART_TIMEOUT
 from ...system.kubernetes.kubelet import Kubelet, find_kubelet
 from ...system.kubernetes.layouts import LAYOUTS, RANCHER_SOCKET, SNAP_DATA
@@ -29,8 +33,9 @@ from ...system.systemd.steps import control
 K0S_DROP_INS = "/etc/k0s/containerd.d"
 RANCHER_RUN_DIR = "/run/k3s"  # of RKE2 too
 K3S_ON_DOCKER = f"{RANCHER_RUN_DIR}/cri-dockerd/cri-dockerd.sock"
-NVIDIA_IS_DEFAULT = r"""(?m)^[^#\n]*\bdefault_runtime_name"? *= *["']nvidia"""
+DEFAULT_RUNTIME = r"""(?m)^[^#\n]*\bdefault_runtime_name"? *= *["']([^"']*)"""
 HAS_NVIDIA = r"""(?m)^[^#\n]*\.["']?runtimes["']?\.["']?nvidia["']?[].]"""
+NVIDIA_BINARY = rf"""{HAS_NVIDIA}[^[]*?(?i:BinaryName)"? *= *["']?([^"'\n]*)"""  # a template is no TOML
 LISTS_RUNTIMES = r'template\s+"base"|\.ExtraRuntimes'  # in a template that gets the runtimes which k3s finds
 START_SECONDS = 60.0  # for the configuration to appear, if systemd does not wait for the service
 HOW_TO_SET_DEFAULT = {
@@ -41,18 +46,20 @@ HOW_TO_SET_DEFAULT = {
 }
 
 
+Files = dict[str, str]  # the text by path, in containerd's order
+
+
 class MissingRuntime(NamedTuple):
-    """A running k3s or RKE2 without the nvidia runtime. `template` is the site's, from which `config` is generated."""
+    """A running k3s or RKE2 without a working nvidia runtime.
+
+    `config` is the file that it generates, and `inputs` the text of the site's template and drop-ins. `edit` is the
+    change to one of those without which a restart cannot help.
+    """
 
     service: str
     config: str
-    template: str = ""
-    template_text: str = ""
-
-    @property
-    def restart_can_help(self) -> bool:
-        text = self.template_text
-        return not self.template or bool(re.search(LISTS_RUNTIMES, text) or re.search(HAS_NVIDIA, text))
+    inputs: str = ""
+    edit: str = ""
 
 
 class EmbeddedContainerd(NamedTuple):
@@ -62,16 +69,43 @@ class EmbeddedContainerd(NamedTuple):
     has_nvidia_default: bool
     services: tuple[str, ...] = ()
     missing: MissingRuntime | None = None
+    other_default: str = ""  # the drop-in that sets another default runtime
 
 
 def probe_embedded(host: Host) -> EmbeddedContainerd | None:
-    """Return None unless the kubelet uses its distribution's own containerd."""
+    """Return None unless the kubelet uses its distribution's own containerd. Raises StepFailed for invalid TOML."""
     kubelet = _find_embedding_kubelet(host)
     if kubelet is None:
         return None
-    texts = (host.read(path) or "" for path in _config_paths(host, kubelet))
-    has_nvidia_default = any(re.search(NVIDIA_IS_DEFAULT, text) for text in texts)
-    return EmbeddedContainerd(kubelet.distribution, has_nvidia_default, kubelet.services, _find_missing(host, kubelet))
+    files = {path: text for path in _config_paths(host, kubelet) if (text := host.read(path)) is not None}
+    if kubelet.runtime_socket != RANCHER_SOCKET or not files:
+        return EmbeddedContainerd(kubelet.distribution, _has_nvidia_default(files), kubelet.services)
+    [(config, text)] = files.items()
+    try:
+        drop_ins = {file.path: file.text for file in imported_files(host, config, text)}
+    except Refused as error:  # which would also stop the other runtimes
+        raise StepFailed(error.message) from None
+    files.update(drop_ins)
+    started = host.modified(config) or 0  # it is generated at each start
+    loaded = {path: files[path] for path in files if not started < (host.modified(path) or 0) <= host.time()}
+    source, default = _default_runtime(drop_ins)
+    return EmbeddedContainerd(
+        kubelet.distribution,
+        _has_nvidia_default(files) and _has_nvidia_default(loaded),
+        kubelet.services,
+        _find_missing(host, kubelet, files, loaded),
+        other_default="" if default.startswith(NVIDIA) else source,
+    )
+
+
+def _default_runtime(files: Files) -> tuple[str, str]:
+    """Return the last file that names a default runtime, and that name. Both are "" if none does."""
+    found = [(path, name) for path, text in files.items() for name in re.findall(DEFAULT_RUNTIME, text)]
+    return found[-1] if found else ("", "")
+
+
+def _has_nvidia_default(files: Files) -> bool:
+    return _default_runtime(files)[1].startswith(NVIDIA)
 
 
 def plan_embedded(
@@ -84,19 +118,22 @@ def plan_embedded(
     elif observed.missing:
         _plan_restart(builder, name, observed.missing, history)
     if default_runtime and not observed.has_nvidia_default:
+        fix = HOW_TO_SET_DEFAULT[name]
+        if observed.other_default:
+            fix += f", remove default_runtime_name from {observed.other_default}"
         builder.wait_for_site(
             f"{UNIT}: defaultRuntime does not reach the pods of {name}, which configures its own containerd.\n"
-            f"With the toolkit installed, {HOW_TO_SET_DEFAULT[name]}, and restart {name}.\n"
+            f"With the toolkit installed, {fix}, and restart {name}.\n"
             "If the setting is not for those pods, list the other runtimes in runtimes."
         )
 
 
 def _plan_restart(builder: PlanBuilder, name: str, missing: MissingRuntime, history: History) -> None:
-    """Restart once in a boot, and again after an edit of the template or a restart that has failed."""
+    """Restart once in a boot, and again after an edit of the site's files or a restart that has failed."""
     service = missing.service
-    attempt = f"{follow_up('restart', service)} {sha256(missing.template_text.encode()).hexdigest()[:12]}"
+    attempt = f"{follow_up('restart', service)} {sha256(missing.inputs.encode()).hexdigest()[:12]}"
     is_ineffective = history.tried.get(attempt) == "" or attempt in history.failed_attempts
-    if missing.restart_can_help and not is_ineffective:
+    if not (missing.edit or is_ineffective):
         effects = (Effect("unknown", missing.config, f"{service} has restarted"),)
         action = f"Restart {service} to add the nvidia runtime"
         step = control("restart", service, action, barrier=True, settle=START_SECONDS, tries=attempt, effects=effects)
@@ -104,8 +141,8 @@ def _plan_restart(builder: PlanBuilder, name: str, missing: MissingRuntime, hist
         return
     fix = f"Check that nvidia-container-runtime is in the PATH of {service}, and restart it"
     may_retry = False
-    if not missing.restart_can_help:
-        fix = f"Add it to your template {missing.template}"
+    if missing.edit:
+        fix = f"{missing.edit}, and restart {service}"
     elif error := history.tried.get(attempt):
         fix = f"{error.rstrip('.')}. Run again to retry"
         may_retry = True
@@ -131,25 +168,62 @@ def missing_runtime_warnings(host: Host) -> tuple[str, ...]:
     if observed is None or observed.missing is None or gpu_operator.is_active(host, gpu_operator.TOOLKIT):
         return ()
     fix = f"Converge container-toolkit, or run systemctl restart {observed.missing.service}."
-    if not observed.missing.restart_can_help:
-        fix = f"Add it to your template {observed.missing.template}, and restart {observed.missing.service}."
+    if observed.missing.edit:
+        fix = f"{observed.missing.edit}, and restart {observed.missing.service}."
     return (f"{observed.distribution} has no nvidia runtime for its pods. {fix}",)
 
 
-def _find_missing(host: Host, kubelet: Kubelet) -> MissingRuntime | None:
-    if kubelet.runtime_socket != RANCHER_SOCKET:
-        return None
-    [path] = _config_paths(host, kubelet)
-    text = host.read(path)
-    if text is None or re.search(HAS_NVIDIA, text):
+def _find_missing(host: Host, kubelet: Kubelet, files: Files, loaded: Files) -> MissingRuntime | None:
+    """`files` begins with the generated one, and `loaded` omits the drop-ins that have changed since the start."""
+    source, binary = _nvidia_binary(files)
+    works_after_restart = _gives_gpus(host, binary)
+    if works_after_restart and _gives_gpus(host, _nvidia_binary(loaded)[1]):
         return None
     service = next((name for name in kubelet.services if is_active(host, name)), None)
     if service is None:
         return None
-    for template in (f"{posixpath.dirname(path)}/config-v3.toml.tmpl", f"{path}.tmpl"):  # the first one wins
-        if (template_text := host.read(template)) is not None:
-            return MissingRuntime(service, path, template, template_text)
-    return MissingRuntime(service, path)
+    config, *drop_ins = files
+    template, text = _read_template(host, config)
+    missing = MissingRuntime(service, config, "".join((text, *(files[path] for path in drop_ins))))
+    set_binary = f"Set its {BINARY_NAME} to {NVIDIA_RUNTIME_BINARY} in"
+    if works_after_restart:
+        return missing
+    if source in drop_ins:
+        return missing._replace(edit=f"{set_binary} {source}")
+    if re.search(HAS_NVIDIA, text):
+        is_corrected = _gives_gpus(host, "".join(re.findall(NVIDIA_BINARY, text)[-1:]))
+        return missing if is_corrected else missing._replace(edit=f"{set_binary} {template}")
+    if template and not re.search(LISTS_RUNTIMES, text):
+        return missing._replace(edit=f"Add it to your template {template}")
+    return missing
+
+
+def _read_template(host: Host, config: str) -> tuple[str, str]:
+    """Return the path and the text of the site's template. Both are "" if it has none."""
+    for path in (f"{posixpath.dirname(config)}/config-v3.toml.tmpl", f"{config}.tmpl"):  # the first one wins
+        if (text := host.read(path)) is not None:
+            return path, text
+    return "", ""
+
+
+def _nvidia_binary(files: Files) -> tuple[str, str]:
+    """Return the last file that names the nvidia runtime's program, and that program. Both are "" if none does."""
+    found = ("", "")
+    for path, text in files.items():
+        plugins = table_at(toml.parse(text, path), "plugins") or {}
+        for plugin in plugins:
+            runtime = table_at(plugins, plugin, "containerd", "runtimes", NVIDIA) or {}
+            options = table_at(runtime, "options") or {}
+            shim = str(runtime.get("runtime_type") or RUNC)
+            if not shim.startswith(RUNC_TYPES):  # which has no such option
+                found = (path, shim)
+            elif keys := spellings(options, BINARY_NAME):
+                found = (path, str(options[keys[-1]]))
+    return found
+
+
+def _gives_gpus(host: Host, binary: str) -> bool:
+    return posixpath.basename(binary) not in PLAIN_BINARIES and not is_missing_binary(host, binary)
 
 
 def _find_embedding_kubelet(host: Host) -> Kubelet | None:

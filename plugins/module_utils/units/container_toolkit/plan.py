@@ -43,7 +43,7 @@ from .config import (
     plan_repairs,
 )
 from .containerd import plan_containerd, refresh_containerd, warn_of_outdated_drop_in
-from .crio import CDI_KEY, plan_crio
+from .crio import CDI_KEY, plan_crio, wait_for_crio
 from .device_links import DEV_CHAR, UDEV_RULE, UDEV_RULE_TEXT, plan_links
 from .device_names import name_strategies
 from .docker import plan_docker, restore_docker_default
@@ -106,6 +106,7 @@ class State(NamedTuple):
     has_docker_snap: bool = False
     embedded: EmbeddedContainerd | None = None  # read for k3s, RKE2 and defaultRuntime, or without another runtime
     repairs: tuple[Repair, ...] = ()
+    is_crio_failing: bool = False
     rejected_mode: str = ""  # why docker run --gpus fails with the site's config.toml
     is_skipped: bool = False  # see skip.py
     cdi_only_cause: str = ""  # set if the device plugin or the helper needs a cdiOnly that the input omits
@@ -366,6 +367,8 @@ def _plan_runtime(builder: PlanBuilder, name: str, settings: Settings, observed:
         plan_docker(builder, config, history, cdi=settings.cdi, named=named, default_runtime=settings.default_runtime)
     elif name == "crio":
         plan_crio(builder, config, history, cdi=settings.cdi, default_runtime=settings.default_runtime)
+        if observed.is_crio_failing:
+            wait_for_crio(builder, history)
 
 
 def _leave_runtime(builder: PlanBuilder, name: str, observed: State, history: History) -> None:

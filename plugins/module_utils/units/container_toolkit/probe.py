@@ -91,6 +91,9 @@ def _with_site_setup(host: Host, settings: Settings, observed: State) -> State:
         observed = observed._replace(embedded=deferred(probe_embedded, host))
     if not observed.toolkit:
         return observed
+    if "crio" in observed.runtimes and not host.is_image:
+        is_failing = partial(crio.is_failing, is_named=settings.runtimes is not None)
+        observed = observed._replace(is_crio_failing=deferred(is_failing, host))
     repairs = []
     with suppress(StepFailed, NotKnownYet):  # a failed query finds no problem
         if "crio" in observed.runtimes and not observed.has_operator and (repair := crio.low_level_repair(host)):
@@ -232,11 +235,12 @@ def crio_files(host: Host) -> crio.CrioConfig:
         *(f"{crio.CRIO_DROP_IN_DIRECTORY}/{name}" for name in host.names(crio.CRIO_DROP_IN_DIRECTORY)),
     ]
     texts = [(path, host.read(path)) for path in paths if path != crio.CRIO_DROP_IN]
-    return crio.CrioConfig(
+    observed = crio.CrioConfig(
         tuple((path, text) for path, text in texts if text is not None),
         host.file(crio.CRIO_DROP_IN),
         deferred(_has_low_level_runtime, host) is not False,
     )
+    return observed._replace(missing_binary=crio.find_missing_binary(host, observed))
 
 
 def _has_low_level_runtime(host: Host) -> bool:

@@ -12,6 +12,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.predicted
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.run import diagnose
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.container_toolkit.unit import UNIT
 from tests.unit.fakes.container_host import OLD
+from tests.unit.fakes.containerd_sites import BINARY, OPERATOR_BINARY
 from tests.unit.fakes.promises import check_is_truthful, converge_unit, second_pass_is_quiet
 from tests.unit.units.container_toolkit.docker_hosts import tenants_of
 from tests.unit.units.container_toolkit.test_container_toolkit import host_with
@@ -92,11 +93,15 @@ def test_a_default_runtime_without_a_daemon_waits(installed, settings):
 
 
 # The tables that pkg/agent/templates of k3s-io/k3s writes for a runtime that it has found, and an older site's own.
+CONTAINERD = "plugins.'io.containerd.cri.v1.runtime'.containerd"
 NVIDIA_TABLES = [
-    "[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.'nvidia']\n",
-    f'[plugins."{OLD}".containerd.runtimes."nvidia"]\n',
-    "[plugins.cri.containerd.runtimes.nvidia.options]\n",
+    f"[{CONTAINERD}.runtimes.'nvidia'.options]\nBinaryName = '{BINARY}'\n",
+    f'[plugins."{OLD}".containerd.runtimes."nvidia".options]\nBinaryName = "{BINARY}"\n',
+    f"[plugins.cri.containerd.runtimes.nvidia.options]\nBinaryName = '{BINARY}'\n",
 ]
+DROP_INS = "/var/lib/rancher/k3s/agent/etc/containerd/config-v3.toml.d"
+DROP_IN = f"{DROP_INS}/50-site.toml"
+IMPORTS = f'imports = ["{DROP_INS}/*.toml"]\n'
 SERVICE = "k3s.service"
 BASE = '{{ template "base" . }}'
 
@@ -109,7 +114,7 @@ def started_without_toolkit(name="k3s", service=SERVICE, **runtimes):
     def generate(unit, runs):
         if unit == service and runs:
             found = NVIDIA_TABLES[0] if host.exists("/usr/bin/nvidia-ctk") else ""
-            base = f'[plugins."{OLD}".containerd.runtimes."nvidia-experimental"]\n{found}'
+            base = f'{IMPORTS}[plugins."{OLD}".containerd.runtimes."nvidia-experimental"]\n{found}'
             host.put(config, (host.text(f"{config}.tmpl") or BASE).replace(BASE, base))
 
     host.services.listeners.append(generate)
@@ -196,6 +201,81 @@ def test_a_template_that_extends_the_base_gets_the_runtime():
     host.put(f"{config}.tmpl", f"{BASE}\n[debug]\n")
     assert converge_unit(UNIT, host, {}).state == "converged"
     assert NVIDIA_TABLES[0] in host.text(config)
+
+
+@pytest.mark.parametrize("template", [None, IMPORTS])
+def test_a_runtime_from_a_drop_in_needs_no_restart(template):
+    host, config = started_without_toolkit()
+    if template:
+        host.put(f"{config}.tmpl", template)
+    host.put(DROP_IN, f'[{CONTAINERD}]\ndefault_runtime_name = "nvidia"\n{NVIDIA_TABLES[0]}')
+    assert converge_unit(UNIT, host, ON).state == "converged"
+    assert restarts(host) == 0
+    assert "no nvidia runtime" not in str(diagnose(PredictedHost(host))["findings"])
+
+
+def test_a_drop_in_that_k3s_does_not_import_has_no_effect():
+    host, config = started_without_toolkit()
+    host.put(config, "version = 3\n")
+    host.put(DROP_IN, NVIDIA_TABLES[0])
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert restarts(host) == 1
+
+
+def test_a_drop_in_from_after_the_start_is_loaded_by_a_restart():
+    host, config = started_without_toolkit()
+    host.put(f"{config}.tmpl", IMPORTS)
+    host.put(DROP_IN, NVIDIA_TABLES[0])
+    host.mtimes.update({config: host.time() - 60, DROP_IN: host.time() - 30})
+    host.services.listeners.append(lambda _unit, _runs: host.mtimes.update({config: host.time()}))
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert restarts(host) == 1
+
+
+def test_an_invalid_drop_in_is_named_and_stops_no_other_runtime():
+    host, _config = started_without_toolkit(docker="28.5.2")
+    host.put(DROP_IN, "[plugins")
+    assert converge_unit(UNIT, host, {"runtimes": ["docker"]}).state == "converged"
+    assert DROP_IN in converge_unit(UNIT, host, {}).failure.message
+    assert restarts(host) == 0
+
+
+def test_a_drop_in_with_another_default_runtime_wins():
+    host, config = started_without_toolkit()
+    host.put(config, f'{IMPORTS}[{CONTAINERD}]\ndefault_runtime_name = "nvidia"\n{NVIDIA_TABLES[0]}')
+    host.put(DROP_IN, f'[{CONTAINERD}]\ndefault_runtime_name = "crun"\n')
+    [wait] = converge_unit(UNIT, host, ON).pending
+    assert f"remove default_runtime_name from {DROP_IN}" in wait.message
+
+    host.put(DROP_IN, "")
+    assert converge_unit(UNIT, host, ON).state == "converged"
+
+
+@pytest.mark.parametrize("binary", ["runc", OPERATOR_BINARY])
+@pytest.mark.parametrize("in_template", [True, False], ids=["template", "drop-in"])
+def test_the_sites_runtime_that_gives_no_gpu_is_named(in_template, binary):
+    host, config = started_without_toolkit()
+    path = f"{config}.tmpl" if in_template else DROP_IN
+    host.put(path, NVIDIA_TABLES[0].replace(BINARY, binary))
+    host.services.restart(SERVICE)
+    before = restarts(host)
+    [wait] = converge_unit(UNIT, host, {}).pending
+    assert f"Set its BinaryName to {BINARY} in {path}" in wait.message
+    assert f"in {path}" in str(diagnose(PredictedHost(host))["findings"])
+    assert restarts(host) == before
+
+    host.put(path, NVIDIA_TABLES[0])
+    assert converge_unit(UNIT, host, {}).state == "converged"
+
+
+@pytest.mark.parametrize(("files", "count"), [([], 1), ([OPERATOR_BINARY], 0)], ids=["gone", "present"])
+def test_k3s_is_restarted_if_the_program_that_it_found_is_gone(files, count):
+    host, config = started_without_toolkit()
+    host.put(config, NVIDIA_TABLES[0].replace(BINARY, OPERATOR_BINARY))
+    for path in files:
+        host.put(path, "")
+    assert converge_unit(UNIT, host, {}).state == "converged"
+    assert restarts(host) == count
 
 
 def test_a_restart_without_effect_is_not_repeated():

@@ -126,12 +126,67 @@ def test_a_new_crio_runtime_uses_the_conmon_of_the_default_runtime():
 
 def test_the_sites_crio_runtime_is_restored():
     own = '[crio.runtime]\ncdi_spec_dirs = ["/run/cdi"]\n' + CRIO_NVIDIA.replace(sites.BINARY, sites.WRAPPER) + CONMON
-    host = host_with({CRIO_SITE: own, CRIO: CRIO_NVIDIA}, crio="1.31.0")
+    host = host_with({CRIO_SITE: own, CRIO: CRIO_NVIDIA, sites.WRAPPER: ""}, crio="1.31.0")
     [finding] = check_runtimes(host)
     assert "runtimes.nvidia.monitor_path, runtimes.nvidia.runtime_path" in finding.message
     converge(host)
     assert read_toml(host.text(CRIO), CRIO) == {"crio": {"runtime": {"cdi_spec_dirs": ["/run/cdi", "/etc/cdi"]}}}
     assert host.restarts == ["crio"]
+
+
+def test_a_crio_runtime_whose_program_is_gone_is_completed():
+    """CRI-O ignores such a runtime, or does not start if it is the default: ValidateRuntimes in pkg/config."""
+    host = host_with({CRIO_SITE: CRIO_NVIDIA.replace(sites.BINARY, sites.OPERATOR_BINARY) + CONMON}, crio="1.31.0")
+    converge(host)
+    assert read_toml(host.text(CRIO), CRIO) == read_toml(CRIO_NVIDIA + CONMON, CRIO)
+    assert host.restarts == ["crio"]
+
+
+@pytest.mark.parametrize("files", [{}, {CRIO_SITE: CRIO_NVIDIA}], ids=["new", "configured"])
+@pytest.mark.parametrize("state", ["failed", "activating"])  # its service has Restart=on-failure
+def test_a_failing_crio_is_waited_for(state, files):
+    host = host_with(files, crio="1.31.0")
+    host.services.state["crio.service"] = state
+    for check in (True, False, False):
+        [wait] = converge_unit(UNIT, host, {}, check=check).pending
+        assert "journalctl -u crio" in wait.message
+        assert "systemctl restart crio" in wait.message
+
+    host.ask(("systemctl", "restart", "crio.service"))
+    assert converge_unit(UNIT, host, {}).state == "converged"
+
+
+def test_a_failed_crio_on_a_docker_server_is_a_leftover():
+    host = host_with({}, crio="1.31.0", docker="28.5.2")
+    host.services.state["crio.service"] = "failed"
+    assert converge(host).state == "converged"
+
+
+def test_a_stopped_crio_stays_stopped():
+    host = host_with({}, crio="1.31.0")
+    host.services.stop("crio.service")
+    assert converge(host).state == "converged"
+    assert "crio" not in host.running
+
+
+@pytest.mark.parametrize(
+    ("runtime", "settings", "state"),
+    [
+        ("containerd", {}, "converged"),
+        ("containerd", {"runtimes": ["crio"]}, "progressing"),
+        ("crio", {}, "progressing"),
+        ("crio", {"runtimes": []}, "converged"),
+    ],
+)
+def test_a_failed_crio_counts_if_the_kubelet_or_the_settings_name_it(runtime, settings, state):
+    kubelet = {
+        "/etc/kubernetes/kubelet.conf": "",
+        "/var/lib/kubelet/kubeadm-flags.env": f"--container-runtime-endpoint=unix:///run/{runtime}/{runtime}.sock\n",
+        "/run/containerd/containerd.sock": "",
+    }
+    host = host_with(kubelet, crio="1.31.0", containerd="2.1.9")
+    host.services.state["crio.service"] = "failed"
+    assert converge_unit(UNIT, host, settings).state == state
 
 
 def fail_to_start(host, service, is_broken):

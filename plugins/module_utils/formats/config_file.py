@@ -3,15 +3,14 @@
 # SPDX-License-Identifier: GPL-3.0-or-later
 """Read and write /etc/bcd/config.toml.
 
-The result is flat: each table under its dotted name, and the top-level keys under "".
+The result is flat: each table under its dotted name, and the top-level keys under "". `tomllib` is not used,
+because the syntax that it accepts depends on the version of Python.
 """
 
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
 from ..errors import Refused
@@ -19,32 +18,24 @@ from ..installation import CONFIG
 from . import toml_parser
 from .toml import key_text, value_text
 
-if sys.version_info >= (3, 11):
-    import tomllib
-
 Tables = Mapping[str, Mapping[str, Any]]
 
 HEADER = (
     "# Kept by bettercompute.bcd (host_config): root's own values stay until it is given others, comments do not.\n"
 )
-# Version 0.1.0 accepted any file of these lines, including some that TOML forbids: leading zeros, Unicode spaces,
-# control characters, and a key with the name of a table.
-LENIENT_LINE = (
-    r"(?:\[\s*([A-Za-z0-9_.-]+)\s*\]"
-    r"""|([A-Za-z0-9_-]+)\s*=\s*("(?:[^"\\]|\\["\\])*"|'[^']*'|true|false|[+-]?[0-9]{1,18}))?\s*(?:#.*)?"""
-)
+TABLE_LINE = r"\[([A-Za-z0-9_.-]+)\]"
+CONTROL_CHARACTER = r"[\x00-\x08\x0b-\x1f\x7f]"
 
 
 def parse_config(text: str) -> dict[str, dict[str, Any]]:
     """Return the tables of a config.toml. Raises Refused with the line of the first error."""
     text = text.removeprefix("\ufeff")
-    if sys.version_info >= (3, 11):
-        with suppress(ValueError, RecursionError):  # the reader below words errors the same on every Python
-            return _flatten(tomllib.loads(text))
-    lenient = _parse_lenient(text)
-    if lenient is not None:
-        return lenient
-    document = toml_parser.read(text, CONFIG)
+    try:
+        document = toml_parser.read(text, CONFIG)
+    except Refused:
+        if text.startswith(HEADER) and (tables := _read_written(text)):
+            return tables
+        raise
     try:
         return _flatten(document.table)
     except _Unsupported as error:
@@ -80,27 +71,33 @@ def _flatten(root: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
 
 
 def _is_supported(value: Any) -> bool:
-    """Reject dates, which only tomllib reads, and arrays of tables, in which a restriction would be overlooked."""
+    """Reject arrays of tables, in which a restriction would be overlooked."""
     if isinstance(value, list):
         return all(map(_is_supported, value))
     return isinstance(value, (str, float)) or (isinstance(value, int) and value.bit_length() <= 64)
 
 
-def _parse_lenient(text: str) -> dict[str, dict[str, Any]] | None:
-    """Return the tables of a file that version 0.1.0 accepted, and None for any other file."""
+def _read_written(text: str) -> dict[str, dict[str, Any]] | None:
+    """Return the tables of a file that host_config wrote although TOML forbids it, or None for any other error.
+
+    It keeps unknown keys, so one may have the name of a table. Up to release 2.0.0, it also kept an empty part of a
+    table's name, and a raw control character in a string.
+    """
     tables: dict[str, dict[str, Any]] = {"": {}}
     current = tables[""]
     for line in text.split("\n"):
-        match = re.fullmatch(LENIENT_LINE, line.strip())
-        if match is None or match[1] in tables or match[2] in current:
+        header = re.fullmatch(TABLE_LINE, line)
+        if header and header[1] not in tables:
+            current = tables[header[1]] = {}
+            continue
+        escaped = re.sub(CONTROL_CHARACTER, lambda match: f"\\u{ord(match[0]):04X}", line)
+        try:
+            pair = toml_parser.read(escaped, CONFIG).table
+        except Refused:
             return None
-        table, key, value = match.groups()
-        if table:
-            current = tables[table] = {}
-        elif key and value[0] in "'\"":
-            current[key] = value[1:-1] if value[0] == "'" else re.sub(r"\\(.)", r"\1", value[1:-1])
-        elif key:
-            current[key] = value == "true" if value.isalpha() else int(value)
+        if any(key in current or not _is_supported(value) for key, value in pair.items()):
+            return None
+        current.update(pair)
     return tables
 
 
@@ -119,24 +116,10 @@ def list_entries(value: Any) -> list[str] | None:
 
 
 def render_config(tables: Tables) -> str:
-    """Return the file's text, escaped so that the parser that will take it, lenient or strict, reads it back."""
-    lenient = _render(tables, escape=False)
-    return lenient if _parse_lenient(lenient) is not None and not _has_newline(tables) else _render(tables, escape=True)
-
-
-def _has_newline(tables: Tables) -> bool:
-    return any(isinstance(value, str) and "\n" in value for table in tables.values() for value in table.values())
-
-
-def _render(tables: Tables, escape: bool) -> str:
+    """Return the file's text, with one key on each line."""
     lines = [HEADER]
     for name, table in sorted(tables.items()):
         if name and table:
             lines.append(f"\n[{name}]\n")
-        for key, value in sorted(table.items()):
-            if isinstance(value, str) and not escape:
-                text = '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
-            else:
-                text = value_text(value)
-            lines.append(f"{key_text(key)} = {text}\n")
+        lines += [f"{key_text(key)} = {value_text(value)}\n" for key, value in sorted(table.items())]
     return "".join(lines)

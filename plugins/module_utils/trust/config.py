@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import re
-
 from ..engine.host import Host
 from ..engine.root_config import read_host_config, read_root_file
 from ..errors import BcdError, NotKnownYet, RefusedByConfig
@@ -95,11 +93,7 @@ def text_warnings(text: str) -> list[str]:
     An unknown key is not an error, because a host that was enrolled by an earlier version may have one.
     """
     tables = parse_config(text)
-    warnings = [
-        f"{CONFIG} line {number}: the text after a carriage return is part of a comment. Use LF or CRLF line endings."
-        for number, line in enumerate(text.split("\n"), 1)
-        if re.search(r"\r\S", line.partition("#")[2])
-    ]
+    warnings = []
     for table, keys in sorted(tables.items()):
         if not keys and table not in (*TABLE_OF.values(), VERDICTS_TABLE):
             warnings.append(f"{CONFIG}: unknown table [{table}] is ignored. Remove it or correct its name.")

@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-import re
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -68,6 +66,16 @@ retries = 3
         "[a]\n[a]",
         "[]",
         "a = 1 b = 2",
+        "a = 007",
+        "\u00a0a = 1",
+        'a = "\x01"',
+        "host = 1\n[host]",
+        "# \rhost.units = false",
+        "a = " + "[" * 150 + "]" * 150,
+        # TOML 1.1, which tomllib reads from Python 3.15 on
+        "host = {units = false,}",
+        'a = "\\e"',
+        'a = "\\x41"',
     ],
     ids=lambda line: line[:20],
 )
@@ -154,56 +162,6 @@ def test_any_text_is_parsed_or_refused(text: str) -> None:
     assert message.startswith(CONFIG)
 
 
-# What a line may be, as patterns: the grammar of version 0.1.0.
-TABLE = re.compile(r"\[\s*([A-Za-z0-9_.-]+)\s*\]\s*(#.*)?", re.DOTALL)
-PAIR = re.compile(
-    r"""([A-Za-z0-9_-]+)\s*=\s*("(?:[^"\\]|\\["\\])*"|'[^']*'|true\b|false\b|[+-]?[0-9]{1,18}(?![0-9]))\s*(#.*)?""",
-    re.DOTALL,
-)
-PIECES = [
-    "a",
-    "b-1",
-    "[",
-    "]",
-    "=",
-    " ",
-    "\t",
-    '"',
-    "'",
-    "\\",
-    '\\"',
-    "#",
-    "true",
-    "false",
-    "tru",
-    "+",
-    "-",
-    "7",
-    "1" * 18,
-    ".",
-]
-
-
-@given(st.lists(st.sampled_from(PIECES) | st.characters(exclude_characters="\n"), max_size=12).map("".join))
-def test_a_line_that_the_first_release_accepted_keeps_its_meaning(line: str) -> None:
-    bare = line.strip()
-    table, pair = TABLE.fullmatch(bare), PAIR.fullmatch(bare)
-    if table:
-        assert parse_config(line) == {"": {}, table.group(1): {}}
-    elif pair:
-        assert parse_config(line) == {"": {pair.group(1): _meant(pair.group(2))}}
-    elif not bare or bare.startswith("#"):
-        assert parse_config(line) == {"": {}}
-
-
-def _meant(value: str) -> Any:
-    if value in ("true", "false"):
-        return value == "true"
-    if value.startswith("'"):
-        return value[1:-1]
-    return re.sub(r"\\(.)", r"\1", value[1:-1], flags=re.DOTALL) if value.startswith('"') else int(value)
-
-
 STRINGS = st.text(st.characters(exclude_categories=["Cs", "Cc"]), max_size=20)
 VALUES = st.booleans() | st.integers(-(10**17), 10**17) | STRINGS
 KEYS = st.text("abz_-09", min_size=1, max_size=8)
@@ -211,7 +169,7 @@ KEYS = st.text("abz_-09", min_size=1, max_size=8)
 
 @given(
     st.dictionaries(KEYS, VALUES, max_size=4),
-    st.dictionaries(KEYS, st.dictionaries(KEYS, VALUES, max_size=3), max_size=3),
+    st.dictionaries(KEYS.map("table{}".format), st.dictionaries(KEYS, VALUES, max_size=3), max_size=3),
 )
 def test_values_match_their_toml_meaning(top: dict[str, Any], tables: dict[str, dict[str, Any]]) -> None:
     """Written by the rules of TOML 1.0: basic strings, decimal integers, booleans, tables."""
@@ -227,12 +185,6 @@ def _toml(value: Any) -> str:
     return str(value).lower()
 
 
-@pytest.fixture(params=["tomllib", "own reader"])
-def reader(request, monkeypatch):
-    if request.param == "own reader":
-        monkeypatch.setattr(config_file, "sys", SimpleNamespace(version_info=(3, 9)))
-
-
 @pytest.mark.parametrize(
     "text",
     [
@@ -242,7 +194,6 @@ def reader(request, monkeypatch):
         'host = {units = false}\nkubernetes = {allowed_clusters = "\\u0061,b"}',
     ],
 )
-@pytest.mark.usefixtures("reader")
 def test_every_spelling_of_toml_means_the_same(text):
     tables = parse_config(text)
     assert tables["host"] == {"units": False}
@@ -250,20 +201,31 @@ def test_every_spelling_of_toml_means_the_same(text):
     assert parse_config(config_file.render_config(tables)) == tables
 
 
+WRITTEN = (
+    "# Kept by bettercompute.bcd (host_config): root's own values stay until it is given others, comments do not.\n"
+)
+
+
 @pytest.mark.parametrize(
     ("text", "tables"),
     [
-        ("a = 007", {"": {"a": 7}}),
-        ("\u00a0a\u00a0= true\r\r\n# \x1b\udce9", {"": {"a": True}}),
-        ('a = "\x01"', {"": {"a": "\x01"}}),
-        ("host = 1\n[host]\nunits = false", {"": {"host": 1}, "host": {"units": False}}),
-        ("[a..b]\nc = 1", {"": {}, "a..b": {"c": 1}}),
+        ('a = "\x01\\\\\udce9"\n', {"": {"a": "\x01\\\udce9"}}),
+        ("host = 1\n\n[host]\nunits = false\n", {"": {"host": 1}, "host": {"units": False}}),
+        ('a = ["\\n"]\n\n[a]\nb = 1\n', {"": {"a": ["\n"]}, "a": {"b": 1}}),
+        ("\n[a..b]\nc = 1\n", {"": {}, "a..b": {"c": 1}}),
     ],
 )
-@pytest.mark.usefixtures("reader")
-def test_a_file_that_the_first_release_accepted_need_not_be_toml(text, tables):
-    assert parse_config(text) == tables
+def test_a_file_that_a_release_wrote_need_not_be_toml(text, tables):
+    assert parse_config(WRITTEN + text) == tables
     assert parse_config(config_file.render_config(tables)) == tables
+
+
+@pytest.mark.parametrize(
+    "edit", ["units = true", "[host]", "[[host]]", '["host"]', "units.a = 1", "a = 007", "a = {b = 1,}"]
+)
+def test_an_error_in_such_a_file_is_still_refused(edit):
+    with pytest.raises(Refused, match="line 4: "):
+        parse_config(f"{WRITTEN}[host]\nunits = false\n{edit}\n")
 
 
 def test_pinned_roots_may_be_an_array_but_not_of_blanks():
@@ -276,7 +238,6 @@ def test_pinned_roots_may_be_an_array_but_not_of_blanks():
 @pytest.mark.parametrize(
     ("text", "warning"),
     [
-        ("# saved with CR\r[host]\runits = false\r", "line 1: the text after a carriage return is part of a comment"),
         ("[extras]", "unknown table [extras] is ignored"),
         ("[host]\ncolour = 1", "the key 'colour' in [host] is ignored. Remove it"),
         ("[host]\nsigning_key = '/k'", "Did you mean signing_key?"),

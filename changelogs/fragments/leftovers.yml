@@ -6,3 +6,6 @@ breaking_changes:
 bugfixes:
   - >-
     config.toml - a file that passed on Python 3.15 could be refused on an older Python.
+removed_features:
+  - >-
+    Roles - ``bcd_converge_mode`` and ``bcd_devices_max_disruption``, which had no effect, are now unknown variables.

@@ -140,7 +140,7 @@ options:
     description: The control plane's ID for this node, which is included in events. Required with O(signing_key).
     type: str
   max_disruption:
-    description: Has no effect, because all steps for holds have the disruption level V(none).
+    description: Ignored. Accepted so that C(module_defaults) can set it for the action group C(bettercompute.bcd.all).
     type: str
     choices: [none, service, gpu]
     default: gpu

@@ -20,8 +20,8 @@ GPU0, GPU1 = "GPU-00000000-0000-4000-8000-000000000000", "GPU-00000001-0000-4000
 NOT_CONFIGURATION = re.compile(
     r"/(\.sim|proc|dev|tmp|root|home|var/log|var/tmp|(etc|run|var/lib)/sim|(run|var/cache|var/lib)/bcd-hostconfig)$"
 )
-# A comment in it names the release of its program, which each release replaces.
-NAMES_RELEASE = {"/etc/systemd/system/bcd-holds.service"}
+# These have bcd's own code or name its release, so a later release may replace them.
+NAMES_RELEASE = {"/etc/systemd/system/bcd-holds.service", "/etc/nvidia-container-toolkit/bcd-cdi-watch.sh"}
 # This interpreter has the simulator's hook even under `python -I`, which is how the installed program runs.
 INSTALL_PROGRAM = {
     "ansible.builtin.import_role": {"name": "bettercompute.bcd.bcd_program"},

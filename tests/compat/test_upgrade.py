@@ -210,7 +210,7 @@ def test_status_reports_what_the_release_reported(fleet, status):
         expected = summarize(fleet.status, host)
         if host in fleet.lacking_power_limits:
             expected.update({"gpu-settings": ["progressing", []], "section": ["PROGRESSING", None]})
-        if host == "gpu-01" and fleet.is_before_1_3:  # it lacks CDI_WATCH
+        if host == "gpu-01":  # it lacks CDI_WATCH, or has an older script
             expected.update({"container-toolkit": ["progressing", []], "section": ["PROGRESSING", None]})
         if host == "signed-01" and fleet.is_before_1_3:  # it lacks DRACUT
             expected["kernel-modules"][0] = "progressing"

@@ -168,7 +168,8 @@ def test_the_same_runs_only_update_the_boot_service_and_add_cdi_names(released, 
     files = changed_files(released / host, trees / host)
 
     assert files - NAMES_RELEASE == (cdi_names("server", "job") if host == "inventory-01" else set())
-    assert changed_tasks[host] == bool(files)
+    changed_parts = {"units" if path.endswith("bcd-cdi-watch.sh") else "holds" for path in files}
+    assert changed_tasks[host] == len(changed_parts)
 
 
 def test_the_writers_do_not_undo_each_other_in_the_next_runs(current, upgraded):

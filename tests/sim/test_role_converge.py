@@ -226,7 +226,6 @@ CASES: dict[str, dict[str, Any]] = {
     "limited": {"units": RELOAD, "max_disruption": "none"},
     "typed": {"units": {"sysctl": {"vm.swappiness": "{{ zero }}"}}, "generation": "{{ zero + 5 }}", **NULLS},
     "wire": {"wire_units": WIRE, "fail_on": "never"},
-    "bad_mode": {"units": SYSCTL, "mode": "tasks"},
     "listed": {"units": [SYSCTL]},
     "unset": {},
 }
@@ -306,7 +305,6 @@ def test_a_section_in_wire_format_is_accepted_and_validated(cases: Cases) -> Non
 @pytest.mark.parametrize(
     ("name", "message"),
     [
-        ("bad_mode", "bcd_converge_mode was removed: all units converge in one pass. Delete the variable."),
         ("listed", 'Invalid bcd_converge_units [{"sysctl": {"vm.swappiness": 10}}]: use a mapping of unit names to'),
     ],
 )

@@ -21,14 +21,14 @@ SECTION_RULES: dict[str, Any] = {
     "mutually_exclusive": [["units", "wire_units"]],
     "required_one_of": [["units", "wire_units", "signed_spec"]],
 }
-HOLDS_OPTIONS = argument_spec(HoldsOptions)  # cdi_holds
+# Every module takes these, so that they can be set in module_defaults for the action group `all`.
+GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "signed_spec")}
+HOLDS_OPTIONS = {**GROUP_OPTIONS, **argument_spec(HoldsOptions)}  # cdi_holds
 PRIVATE_HOLDS_OPTIONS = argument_spec(HoldsOptions, private=True)
 HOLDS_RULES: dict[str, Any] = {
     "required_one_of": [["assignments", "acknowledge", "signed_spec", "passthrough", "instances"]]
 }
 ASSIGNMENT_OPTIONS = ASSIGNMENT  # of sign_spec
-# Every module takes these, so that they can be set in module_defaults for the action group `all`.
-GROUP_OPTIONS = {name: SECTION_OPTIONS[name] for name in ("max_disruption", "signed_spec")}
 
 
 def unit_options(fields: tuple[Field, ...], **extra: dict[str, Any]) -> dict[str, Any]:

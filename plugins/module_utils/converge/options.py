@@ -150,7 +150,6 @@ class HoldsOptions(NamedTuple):
     acknowledge: Optional[Sequence[str]] = None
     signing_key: Annotated[Optional[str], Option(spec={"no_log": False})] = None
     node_id: Optional[str] = None
-    max_disruption: Limit = ANY_DISRUPTION
     signed_spec: Optional[Mapping[str, Any]] = None
     ignore_rollout: bool = False
     fail_on: Optional[FailOn] = None

@@ -55,9 +55,8 @@ INPUTS = {
 OUTPUTS = """converge_before_devices converge_join_token_ref converge_reboot_required converge_started converge_status
     devices_status discovery fleet_export fleet_labels fleet_sources fleet_summary layout_waits pool_config
     profile_config program_pass node_statuses patch reboot report reset rollout run step task_error"""
-REMOVED = {"bcd_converge_mode", "bcd_devices_max_disruption"}  # not typos; the role refuses a mode that it lacks
 SETTABLE = OWN_NAMES | SHARED_NAMES | {f"{prefix}_{name}" for prefix, names in INPUTS.items() for name in names.split()}
-KNOWN = SETTABLE | REMOVED | {f"bcd_{name}" for name in OUTPUTS.split()}
+KNOWN = SETTABLE | {f"bcd_{name}" for name in OUTPUTS.split()}
 
 OURS = re.compile(r"(?i:bcd|bdc)[-_.A-Z]")
 # The playbooks without a dry run of their own, and the roles, have only check mode.

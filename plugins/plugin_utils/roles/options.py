@@ -73,12 +73,6 @@ def without_kept(units: Iterable[str], options: Mapping[str, Any]) -> list[str]:
     return [unit for unit in units if unit in listed or unit not in ORDER]
 
 
-def refuse_mode(variables: Variables) -> None:
-    """Raise InvalidVariable if the variables ask for anything but one pass over all units."""
-    if variables.get(f"{PREFIX}mode") not in (UNSET, "single"):
-        raise InvalidVariable(f"{PREFIX}mode was removed: all units converge in one pass. Delete the variable.")
-
-
 def read_choice(variables: Variables, name: str, choices: Sequence[str], default: str) -> str:
     """Return a variable that has one of a few values. Raises InvalidVariable."""
     value = variables.get(name)

@@ -11,7 +11,7 @@ from typing import Any
 from ...module_utils.formats.option_names import rename_options
 from ...modules import host_section
 from ..node_spec.source import option_names
-from ..roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target, refuse_mode
+from ..roles.options import MODULE_ONLY, module_defaults, read_section_options, read_target
 from ..roles.section_writer import section_writer
 from ..roles.tags import Selection, describe_skipped, selection
 from ..roles.units import (
@@ -63,7 +63,6 @@ class RoleSectionAction(SectionAction):
         return add_warnings(result, describe_skipped(tags, lambda: named_units(options)))
 
     def _read_options(self, host: Variables, names: Collection[str], tags: Selection) -> dict[str, Any]:
-        refuse_mode(host)
         options = read_section_options(host, names, tags)
         if "target" in names and (target := read_target(self._task.module_defaults, host)) is not UNSET:
             options["target"] = target

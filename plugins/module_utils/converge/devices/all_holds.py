@@ -233,7 +233,7 @@ def _reconcile(
     conditions = condition_journal(host, records)
     warnings = list(conditions.recover()) if conditions else []
     unit = rounds.watching(unit.with_hook(own_events) if own_events else unit)
-    whole = converge(Goal(unit, settings), host, records, options.max_disruption)
+    whole = converge(Goal(unit, settings), host, records, "none")
     whole = _with_earlier_plans(whole, rounds.plans)
     outcome = without_others(whole, merged.others, rounds.plans, rounds.failed)
     outcome = with_boot_service(outcome, rounds.last, host, records)

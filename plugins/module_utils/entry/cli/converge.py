@@ -87,7 +87,6 @@ def _apply_flags(desired: Sections, options: argparse.Namespace) -> Sections:
     devices = devices and devices._replace(ignore_rollout=options.ignore_rollout)
     if options.max_disruption is not None:
         host = host and host._replace(max_disruption=options.max_disruption)
-        devices = devices and devices._replace(max_disruption=options.max_disruption)
     if options.only is None:
         return Sections(host, devices, why)
     if host is None:

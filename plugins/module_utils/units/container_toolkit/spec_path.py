@@ -59,8 +59,6 @@ for file in {FOLDER}/*; do
     fi
     [ "$file" = {YAML_SPEC} ] && [ -e "$default" ] && rm -v "$file"
 done
-# An agent of bcd 1.2 writes the default and then removes the site's file. One of them must remain.
-[ "$default" -nt "$spec" ] && sleep 1
 [ -e "$spec" ] || exit 0
 
 if [ "$spec" != "$default" ]; then

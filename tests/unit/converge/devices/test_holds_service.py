@@ -88,7 +88,7 @@ def test_the_first_hold_installs_the_service_as_predicted_and_the_last_release_r
 
 def test_a_hold_of_an_earlier_release_gets_the_service(host):
     converge_holds_unit(host, HOLD)
-    assert run(host, HOLD, max_disruption="none")["kept"] == ["a"]
+    assert run(host, HOLD)["kept"] == ["a"]
     power_off(host)
     host.services.boot()
     assert_has_limit_and_env(host)

@@ -45,7 +45,6 @@ NOTHING_OF_DEVICES = (
 DEVICES: dict[str, Any] = {
     "op": "devices",
     **dict.fromkeys(NOTHING_OF_DEVICES),
-    "max_disruption": "gpu",
     "check": False,
 }
 

@@ -41,7 +41,6 @@ DEVICES: dict[str, Any] = {
     **dict.fromkeys(("generation", "passthrough", "instances", "max_cdi_version", "slot_count", "acknowledge")),
     **dict.fromkeys(("signing_key", "node_id", "signed_spec")),
     "assignments": [],
-    "max_disruption": "gpu",
     "check": False,
 }
 HOLD: dict[str, Any] = {"allocation_id": "alloc_1", "binding": "BINDING_HOLD", "devices": [{"id": "GPU-1"}]}

@@ -75,7 +75,6 @@ def test_other_files_change_nothing(tmp_path):
     assert run_script(tmp_path, files) == (files, False)
 
 
-@pytest.mark.slow
 def test_specs_from_before_the_boots_mig_layout_are_replaced(tmp_path):
     left, _has_generated = run_script(tmp_path, {**writers(SPEC), SITE: YAML, "/run/cdi/nvidia.yaml": YAML, SPEC: MIG})
     assert left == {**writers(SITE), SITE: MIG}

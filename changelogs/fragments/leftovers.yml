@@ -3,6 +3,9 @@ breaking_changes:
   - >-
     15. If a run now stops at a line of ``/etc/bcd/config.toml``, that line is not TOML 1.0, as with ``007``, a no-break
     space or a trailing comma in an inline table. Correct it. What ``host_config`` wrote needs no edit.
+minor_changes:
+  - >-
+    doctor - the check ``python`` says why tasks are slow under an interpreter that other accounts can modify.
 bugfixes:
   - >-
     config.toml - a file that passed on Python 3.15 could be refused on an older Python.

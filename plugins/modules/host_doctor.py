@@ -96,6 +96,7 @@ findings:
         - V(daemon-reload) finds the containers that lose their GPUs when systemd reloads.
         - V(runtimes) finds a drop-in of bcd that overrides your settings of containerd or CRI-O.
         - V(boot-order) finds an ordering cycle of systemd that includes a service of bcd.
+        - V(python) finds an interpreter for which bcd caches no program.
         - V(account) lists the checks that the current account could not run.
       type: str
       sample: iommu

@@ -335,11 +335,23 @@ def _isolated(target: str, python: str) -> None:
     venv = f"{target}/venv"
     os.makedirs(f"{venv}/bin")
     os.makedirs(f"{venv}/{packages}")
-    os.symlink(real, f"{venv}/bin/python")
+    if _only_root_can_write(real):
+        os.symlink(real, f"{venv}/bin/python")
+    else:  # bcd would neither cache nor install a program for it
+        with open(real, "rb") as source, open(f"{venv}/bin/python", "wb") as copy:
+            copy.write(source.read())
+        os.chmod(f"{venv}/bin/python", 0o755)  # noqa: S103  (a program)
     _put(f"{venv}/pyvenv.cfg", f"home = {os.path.dirname(real)}\ninclude-system-site-packages = true\n")
     others = os.path.join(os.path.dirname(os.path.dirname(python)), packages)
     hook = "import sys; sys.path.insert(0, '/.sim/lib/tests/sim/hook'); import sitecustomize\n"
     _put(f"{venv}/{packages}/sim.pth", f"{others}\n{hook}")
+
+
+def _only_root_can_write(path: str) -> bool:
+    status = os.stat(path)
+    if status.st_uid not in (0, os.getuid()) or status.st_mode & 0o022:
+        return False
+    return path == "/" or _only_root_can_write(os.path.dirname(path))
 
 
 def _programs(tree: str, root: str) -> None:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -94,6 +95,18 @@ def test_an_interpreter_outside_usr_is_bound_with_its_base(make: Maker) -> None:
     host = make()
     done = host.run(sys.executable, "-c", "import sys, json, ctypes; print(sys.version_info[:2], sys.prefix)")
     assert done.stdout.strip() == f"{sys.version_info[:2]} {sys.prefix}", done.stderr
+
+
+@pytest.mark.slow
+@in_namespace
+def test_a_group_writable_interpreter_is_only_roots_inside(make: Maker, tmp_path: Path) -> None:
+    python = tmp_path / "python/bin/python3"
+    python.parent.mkdir(parents=True)
+    shutil.copy("/bin/true", python)
+    python.chmod(0o775)
+    mode = ["/usr/bin/stat", "-Lc", "%a", "/.sim/venv/bin/python"]
+    entry = [sys.executable, "-IS", enter.__file__, make().tree, "--python", str(python), "--", *mode]
+    assert subprocess.run(entry, capture_output=True, text=True, check=True).stdout == "755\n"
 
 
 @in_namespace

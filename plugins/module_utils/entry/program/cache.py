@@ -29,7 +29,8 @@ from ...engine import host as machine
 from ...engine import rootfs
 from ...errors import BcdError
 from ...trust.config import require_managed_host
-from . import request, tree
+from ..interpreter import why_uncached
+from . import request
 from .importer import compile_module
 from .protocol import CACHE, TEMPORARY_FOLDER, TEMPORARY_PREFIX
 
@@ -98,7 +99,7 @@ def store(archive: bytes, name: str, interpreter: str = sys.executable) -> None:
 
     Later runs start `interpreter` as root, so nothing is cached if another account could replace it.
     """
-    if interpreter.split() != [interpreter] or tree.first_untrusted(interpreter):
+    if why_uncached(interpreter):
         return
     with _locked_cache():
         path = f"{CACHE}/{name}"

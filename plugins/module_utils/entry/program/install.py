@@ -36,6 +36,7 @@ from ...installation import (
     SCRIPT_PROTOCOL,
     VERSION,
 )
+from ..interpreter import first_untrusted
 from . import cache, tree
 
 PACKAGE_FILE = re.compile(r"bcd/[a-z0-9_/]+\.py")
@@ -199,7 +200,7 @@ def _check_interpreter(interpreter: str) -> None:
             f"Interpreter path {interpreter!r} cannot be used in a shebang line. Run install with the system Python, "
             "such as /usr/bin/python3."
         )
-    untrusted = tree.first_untrusted(interpreter)
+    untrusted = first_untrusted(interpreter)
     if untrusted:
         raise Refused(
             f"Interpreter {interpreter} is unsafe to run as root, because other accounts can modify {untrusted}. Run "

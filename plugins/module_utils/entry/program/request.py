@@ -46,7 +46,7 @@ HANDLERS: dict[str, tuple[str, Callable[..., dict[str, Any]]]] = {
         lambda file, params, _: file.info_result(params["availability"], params["labels"]),
     ),
     "host_status": ("operations.passes.status", lambda file, _params, _check: file.status_result()),
-    "host_doctor": ("entry.doctor_task", lambda file, params, _check: file.task_result(params)),
+    "host_doctor": ("entry.doctor_task", lambda file, params, _check: file.task_result(params, sys.executable)),
     "gpu_verify": ("operations.diagnostics.verify.run", lambda file, params, check: file.verify_result(params, check)),
     "_gather": ("converge.gather_section", lambda file, _params, _check: file.gathered_section_result()),
     "rollout_state": ("maintenance.rollout_state", lambda file, params, check: file.state_result(params, check)),

@@ -17,7 +17,6 @@ from py_compile import PycInvalidationMode
 
 from ...engine import rootfs
 
-MAX_LINKS = 40  # the kernel's limit on symbolic links in one path
 DRAFT = ".bcd-new"
 PYCACHE = "__pycache__"
 PYC_HEADER_SIZE = 16  # bytes (PEP 552)
@@ -149,27 +148,3 @@ def _is_directory(name: str, folder: int) -> bool:
         return stat.S_ISDIR(os.lstat(name, dir_fd=folder).st_mode)
     except FileNotFoundError:
         return False
-
-
-def first_untrusted(path: str) -> str:
-    """Return the first component of a path that an account other than root could change, or "". Follows links."""
-    parts = [part for part in path.split("/") if part]
-    walked = ""
-    hops = 0
-    while parts:
-        current = f"{walked}/{parts.pop(0)}"
-        status = os.lstat(current)
-        if status.st_uid != 0:
-            return current
-        if stat.S_ISLNK(status.st_mode):
-            hops += 1
-            if hops > MAX_LINKS:
-                return current
-            target = os.readlink(current)
-            parts = [part for part in target.split("/") if part] + parts
-            walked = "" if target.startswith("/") else walked
-        elif status.st_mode & 0o022:
-            return current
-        else:
-            walked = current
-    return ""

@@ -51,36 +51,36 @@ CHECKS: dict[str, Check] = {
 }
 
 
-def doctor_result(expected_rdma_ports: int | None = None, expected_rdma_rate: int | None = None) -> dict[str, Any]:
+def doctor_result(
+    expected_rdma_ports: int | None = None, expected_rdma_rate: int | None = None, findings: tuple[Finding, ...] = ()
+) -> dict[str, Any]:
     """Return the findings, worst first, and the worst level as `state`. Nothing is changed.
 
     The checks run as root, directly or through the helper, or else as this account. Invalid options give only `msg`.
+    `findings` are about the calling process, so the helper's result lacks them.
     """
     given = {"expected_rdma_ports": expected_rdma_ports, "expected_rdma_rate": expected_rdma_rate}
     try:
         check_verify_options(given)
     except Refused as error:
         return {"changed": False, "msg": error.message}
-    helper_findings: tuple[Finding, ...] = ()
     try:
         if needs_helper():
             return call_helper("host.doctor", **{name: value for name, value in given.items() if value})
     except BcdError as error:  # report it, and still run the checks that do not need root
-        helper_findings = (Finding("helper", FAILURE, error.message),)
-    return diagnose(
-        PredictedHost(machine.open_machine()), helper_findings, expected_rdma_ports or 0, expected_rdma_rate or 0
-    )
+        findings += (Finding("helper", FAILURE, error.message),)
+    return diagnose(PredictedHost(machine.open_machine()), findings, expected_rdma_ports or 0, expected_rdma_rate or 0)
 
 
 def diagnose(
     host: machine.Host,
-    helper_findings: tuple[Finding, ...] = (),
+    findings: tuple[Finding, ...] = (),
     rdma_ports: int = 0,
     rdma_rate: int = 0,
 ) -> dict[str, Any]:
     """Like `doctor_result`, for a predicted host."""
     snapshot = take_snapshot(host, rdma_ports, rdma_rate)
-    results = sort_findings((*helper_findings, *run_checks(snapshot)))
+    results = sort_findings((*findings, *run_checks(snapshot)))
     if is_known(snapshot.next_boot) and snapshot.next_boot.problems:
         results = tuple(finding._replace(message=with_reboot_postponed(finding.message)) for finding in results)
     result = {

@@ -210,6 +210,10 @@ checks:
     message:
       description: The finding and, for a problem, how to fix it.
       type: str
+    pci:
+      description: The GPU that still has to pass a test.
+      returned: for such a warning of V(health)
+      type: str
 report:
   description: A human-readable line for each device and check.
   returned: unless the request is refused

@@ -20,7 +20,6 @@ from ....module_utils.system.maintenance.unverified import Baseline, failed_test
 from ..decide.canary_state import has_failed_patch
 from ..decide.regressions import baseline_of, known_symptoms, subjects_of
 from ..decide.remedies import advise
-from ..decide.work.reset import gpu_ids
 from ..model.blocker import GPU_TEST_FAILED, UNREACHABLE, Reason
 from ..model.facts import Facts
 from ..model.options import VERIFY_VARIABLES, Options
@@ -68,10 +67,10 @@ def run_gpu_test(context: Context, units: Collection[str] = ()) -> list[Loss]:
     stop_if(Reason(problem, fix), GPU_TEST_FAILED)
     statuses = {device["status"] for device in result.get("devices", ())}
     context.gpu_test.failures = list(failed_tests(result).values()) if statuses or context.start.nvidia.gpus else []
-    untested = [check["message"] for check in result.get("checks", ()) if check["check"] == "health"]
-    context.gpu_test.failures += untested
-    reset = tuple(gpu_ids(context.start.nvidia, context.work.reset.gpus))  # a finding begins with its GPU
-    context.gpu_test.unfit = "The reset cannot be verified." if any(it.startswith(reset) for it in untested) else ""
+    untested = [check for check in result.get("checks", ()) if check["check"] == "health"]
+    context.gpu_test.failures += [check["message"] for check in untested]
+    is_reset_untested = any(check.get("pci") in context.work.reset.gpus for check in untested)
+    context.gpu_test.unfit = "The reset cannot be verified." if is_reset_untested else ""
     context.gpu_test.has_no_working_gpu = "failed" in statuses and "passed" not in statuses
     context.gpu_test.failing = _failing_gpus(result) if "msg" in result else set()
     if result.get("state") == "failed" or (is_idle and result.get("state") == "untested"):

@@ -63,11 +63,12 @@ class Options(NamedTuple):
 
 
 class Check(NamedTuple):
-    """The result of a check of the whole host."""
+    """The result of a check of the whole host. `pci` is the GPU of a warning that is about only one."""
 
     check: str
     status: str
     message: str
+    pci: str | None = None
 
 
 def verify_result(params: Mapping[str, Any], check_mode: bool) -> dict[str, Any]:
@@ -162,7 +163,7 @@ def _record(host: machine.Host, tested: list[Tested], options: Options, check_mo
     reported = {(result.pci, result.code) for result in tested}
     others = [finding for finding in health.fatal if (finding.pci, finding.code) not in reported]
     if "health" in options.skip:
-        yield from (Check("health", WARNING, describe(finding)) for finding in others if finding.awaits_test)
+        yield from (Check("health", WARNING, describe(it), it.pci) for it in others if it.awaits_test)
     elif others and is_allowed(host):
         yield Check("health", FAILED, join_within([*map(describe, others)]))
 
@@ -198,7 +199,8 @@ def _withheld_results(bus: Bus) -> Iterator[dict[str, Any]]:
 
 
 def _result(devices: list[dict[str, Any]], checks: list[Check], counts: dict[str, Any] | None) -> dict[str, Any]:
-    rows = [*((device["id"], device["status"], device["message"]) for device in devices), *checks]
+    rows = [(device["id"], device["status"], device["message"]) for device in devices]
+    rows += [(check.check, check.status, check.message) for check in checks]
     state, summary = _summarize(Counter(device["status"] for device in devices), rows)
     return {
         "changed": False,
@@ -206,7 +208,7 @@ def _result(devices: list[dict[str, Any]], checks: list[Check], counts: dict[str
         "summary": summary,
         "counts": counts,
         "devices": devices,
-        "checks": [check._asdict() for check in checks],
+        "checks": [{key: value for key, value in check._asdict().items() if value is not None} for check in checks],
         "report": [f"{status.replace('_', ' '):<10}  {name}: {message}" for name, status, message in rows],
     }
 

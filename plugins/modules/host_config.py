@@ -126,7 +126,8 @@ options:
     suboptions:
       monitor:
         description:
-          - Whether passes and the agent check the GPUs. With V(false), the doctor and new holds ignore findings too.
+          - Whether passes and the agent check the GPUs. With V(false), holds, the device plugin and the doctor
+            ignore findings.
         type: bool
       cordon:
         description:

@@ -115,7 +115,7 @@ def is_monitored(host: Host) -> bool:
 
 
 def is_assessed(host: Host) -> bool:
-    """Return whether the agent, the doctor, the status and a new hold consult the health. Raises StepFailed."""
+    """Return whether the agent, and all that report or hand out GPUs, consult the health. Raises StepFailed."""
     if is_monitored(host):
         return True
     return is_allowed(host) and (loaded_driver(host) is not None or bool(read_record(host).gpus))

@@ -139,3 +139,11 @@ def test_no_run_returns_an_unfit_gpu_to_work(host, site, name, playbook):
         assert (health["healthy"], health["cordon_state"]) == (False, "cordoned")
         assert NAME not in run.stats.get("proved", ())
         assert run.has_failed or NAME in run.summary
+
+
+@on("operator")
+def test_a_node_status_has_a_sick_gpu_without_an_earlier_check(host, site):
+    sick_host.configure(host, "")
+    sick_host.xid(host, 1, 48)
+    result = site.run_module("cdi_holds", False, {"assignments": [], "describe_node": True})
+    assert "GpuUnhealthy" in [condition["type"] for condition in result["node"]["conditions"]]

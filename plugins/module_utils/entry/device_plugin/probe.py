@@ -9,7 +9,7 @@ from ...engine.cached_host import CachedHost
 from ...engine.host import Host
 from ...engine.predicted_host import deferred, is_known
 from ...errors import BcdError
-from ...health.assessment import assess, is_monitored
+from ...health.assessment import assess, is_assessed
 from ...holds.probe import read_cards, read_held, read_vendors
 from ...nvidia.claims import read_pending_releases
 from ...nvidia.gpu import Gpu, is_atom
@@ -53,11 +53,11 @@ def read_pods(real: Host, resources: Resources) -> Pods:
 
 
 def read_gpus(real: Host, with_traits: bool = False) -> Gpus:
-    """Return the GPUs with NVIDIA's CDI specs and, on a host with health checks, their fatal findings."""
+    """Return the GPUs with NVIDIA's CDI specs and, unless health checks are off, their fatal findings."""
     host = CachedHost(real)
     try:
         cards = read_cards(host)
-        findings = assess(host).against_work if is_monitored(host) else ()
+        findings = assess(host).against_work if is_assessed(host) else ()
         numa = {card.uuid: node for card in cards if (node := numa_node(host, card.pci)) is not None}
         rows = each_gpu(host, (*IDENTITY_FIELDS, MEMORY)) if with_traits and cards else ()
         tables = Tables(host)

@@ -109,9 +109,9 @@ def failure_message(result: Mapping[str, Any], fail_on: str) -> str:
     return " ".join((*failing, result.get("msg", ""))).strip()
 
 
-def current_health(predicted: Host, is_due: Callable[[Host], bool] = is_assessed) -> dict[str, Any] | None:
-    """Return the result that a check would have now, or None if the host is not `is_due` for one."""
-    result = check_in_pass(predicted, StateFiles(predicted), is_due)
+def current_health(predicted: Host) -> dict[str, Any] | None:
+    """Return the result that a check would have now, or None if the host is not assessed."""
+    result = check_in_pass(predicted, StateFiles(predicted), is_assessed)
     return result and {**result, "changed": False}
 
 

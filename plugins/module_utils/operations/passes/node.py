@@ -18,7 +18,6 @@ from ...engine.cached_host import CachedHost
 from ...engine.predicted_host import PredictedHost
 from ...engine.state_files import StateFiles
 from ...errors import BcdError, NotKnownYet
-from ...health.assessment import is_monitored
 from ...holds.cdi_spec import cdi_name
 from ..diagnostics.info import hold_facts
 from ..health.check import current_health
@@ -43,7 +42,7 @@ def with_node(result: Mapping[str, Any], plans_units: bool = True) -> dict[str, 
 def _short_status(plans_units: bool) -> dict[str, Any]:
     """Return the keys of host_status that have the holds and the conditions. The others take longer to read."""
     host = CachedHost(machine.open_machine())
-    status: dict[str, Any] = {"holds": hold_facts(host), "health": current_health(PredictedHost(host), is_monitored)}
+    status: dict[str, Any] = {"holds": hold_facts(host), "health": current_health(PredictedHost(host))}
     predicted = PredictedHost(host)
     with suppress(BcdError, NotKnownYet):  # a section that cannot be planned has no conditions
         units, holds, *_others = accepted_config(predicted)

@@ -34,6 +34,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.system.kubernete
 from tests.gpu import nodes
 from tests.kubelet.pods import Container, Pod, field
 from tests.tools.paths import TOP
+from tests.unit.fakes import sick_host
 from tests.unit.fakes.hold_host import (
     H100,
     KUBERNETES,
@@ -480,9 +481,9 @@ def test_a_reset_that_never_finished_does_not_hide_a_lost_gpu(node):
     assert node.offers()[node.whole].problem
 
 
-@pytest.mark.parametrize(("config", "monitored"), [("", False), ("[health]\nmonitor = false\n", True)])
-def test_findings_do_not_count_on_a_host_that_is_not_monitored(node, config, monitored):
-    finding = Finding("xid-79", node.host.machine.cards[0].pci, node.whole, "Lost.", LOG, node.host.boot_id())
-    save_record(node.host, Record(node.host.boot_id(), findings=(finding,), monitored=monitored))
-    node.host.put("/etc/bcd/config.toml", config)
-    assert node.reasons() == []
+@pytest.mark.parametrize(("config", "reasons"), [("", ["DeviceUnhealthy"]), ("[health]\nmonitor = false\n", [])])
+def test_an_xid_counts_without_an_earlier_check_unless_checks_are_off(node, config, reasons):
+    sick_host.xid(node.host, 0, 48)
+    sick_host.configure(node.host, config)
+    assert node.reasons() == reasons
+    assert (node.whole in node.healthy()) == (not reasons)

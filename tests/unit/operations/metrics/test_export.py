@@ -165,6 +165,13 @@ def test_findings_come_and_go(gpus, series):
     assert findings() == ['"xid-79",verdict="reboot"}']
 
 
+def test_a_finding_of_the_agent_needs_no_earlier_check(gpus, series):
+    converge({})
+    sick_host.xid(gpus, 0, 48)
+    agent.run(print)
+    assert [name for name in series() if name.startswith("gpu_finding") and 'code="xid-48"' in name]
+
+
 def test_a_condition_lasts_until_its_unit_is_reconciled_without_it():
     def unit(name, *types):
         return {"unit": name, "state": "converged", "conditions": [{"type": it, "status": "true"} for it in types]}

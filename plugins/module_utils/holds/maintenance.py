@@ -56,6 +56,8 @@ def _has_ended_at_sick_gpu(host: Host, record: Unverified) -> bool:
     """Return whether a GPU has outlasted its repair. Until someone mends it, the others may work."""
     from ..health.assessment import assess
 
+    if not record.get("failed_at_gpu"):
+        return False
     has_repaired = record["playbook"] == RESET or record["boot_id"] != host.boot_id()
     rollout = read_record(host)
     if not has_repaired or record.get("is_degraded") or (rollout and rollout.phase in MID_CHANGE) or _is_drained(host):

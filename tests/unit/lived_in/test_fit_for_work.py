@@ -11,6 +11,7 @@ from functools import partial
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.observations import Answer
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify import run as verification
 from tests.gpu import cuda
 from tests.unit.fakes import sick_host
 from tests.unit.fakes.rdma_host import add_port
@@ -19,7 +20,7 @@ from tests.unit.lived_in.host import NAME, PORT
 from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.sections import on
-from tests.unit.lived_in.steering import after, follow
+from tests.unit.lived_in.steering import after, follow, kill
 from tests.unit.lived_in.system_update import publish_updates
 from tests.unit.lived_in.workstation import Workstation
 
@@ -113,6 +114,14 @@ def test_only_the_same_level_of_dcgm_ends_its_finding(host, idle):
     assert run.has_failed
     assert "Run verify with dcgm_level 3" in run.summary
     assert idle.run_module("gpu_verify", False, {"dcgm_level": 3})["state"] == "passed"
+
+
+@on("docker")
+def test_a_reset_that_awaits_its_test_fails_whatever_the_wording(host, idle, monkeypatch):
+    fail_dcgm(idle, 3)
+    spoil(host, cuda="")
+    monkeypatch.setattr(verification, "describe", lambda finding: f"Test {finding.uuid} again.")
+    assert "The reset cannot be verified." in idle.run("reset").stats["failed"][NAME]
 
 
 @on("docker")
@@ -272,6 +281,48 @@ def test_a_sick_gpu_lets_no_hold_onto_one_that_has_returned_slower(host, idle):
     spoil(host, health={"remap_failed": 1})
     assert reboot(idle, partial(host.machine.cards[0].health.update, lanes=4)).has_failed
     assert bind(idle, 0)["bound"] == []
+
+
+@on("docker")
+@pytest.mark.parametrize(("playbook", "step"), [("reboot", "reboot"), ("reset", "gpu_reset")])
+def test_a_sick_gpu_lets_no_hold_onto_the_host_of_a_killed_run(host, idle, playbook, step):
+    spoil(host, health={"remap_failed": 1})
+    given = {"request": "now"} if playbook == "reboot" else {"gpus": ["0"]}
+    assert not idle.run(playbook, hook=after(step, kill), **given).end
+    idle.epoch += 3600  # the lease expires
+    host.unix += 3600
+    assert f"once the host's {playbook} has finished" in bind(idle, 0)["section"]["message"]
+
+    idle.run(playbook, **given)
+
+    assert bind(idle, 0)["bound"] == ["job"]
+
+
+@on("docker")
+def test_a_sick_gpu_lets_no_hold_onto_a_host_that_has_failed_for_another_cause(host, idle):
+    spoil(host, health={"remap_failed": 1})
+    assert reboot(idle, partial(vars(host.machine.cards[0]).update, cuda="100")).has_failed
+    host.machine.cards[0].cuda = ""
+    assert "once the host's reboot has finished" in bind(idle, 0)["section"]["message"]
+
+
+@on("docker")
+@pytest.mark.parametrize("playbook", ["reboot", "reset"])
+def test_a_gpu_that_falls_sick_in_the_work_keeps_no_hold_from_the_other(host, idle, playbook):
+    sicken = partial(spoil, host, health={"remap_failed": 1})
+    run = (
+        reboot(idle, sicken) if playbook == "reboot" else idle.run("reset", gpus=["1"], hook=after("gpu_reset", sicken))
+    )
+    assert run.has_failed
+    assert bind(idle, 0)["bound"] == ["job"]
+
+
+@on("docker")
+def test_a_gpu_that_outlasts_its_reset_keeps_no_hold_from_the_other(host, idle):
+    spoil(host, cuda="46")
+    idle.run_module("gpu_verify", False, {})
+    assert idle.run("reset").has_failed
+    assert bind(idle, 0)["bound"] == ["job"]
 
 
 @on("docker")

@@ -40,6 +40,7 @@ SHAPE = {
     "baseline": BASELINE_SHAPE,
     "takes_holds": (bool, None),
     "is_degraded": (bool, None),
+    "failed_at_gpu": (bool, None),
     "given_up": (str, None),
     "failure": ({"attempt": [str], "at": int, "code": str, "message": str, "fix": (str, None)}, None),
     "ended": ({str: str}, None),
@@ -105,6 +106,7 @@ class _WithBaseline(TypedDict, total=False):
     baseline: Baseline  # from the end of the drain on
     takes_holds: bool  # the change is over, and the site's own tasks may bind holds
     is_degraded: bool  # it has lost something that the work on any of its GPUs may need
+    failed_at_gpu: bool  # the last run has ended, and a sick GPU has failed it
     given_up: str  # the ID of the boot in which a GPU was still sick after its reset and its reboot
     failure: Failure
     ended: dict[str, str]  # the `name` and `why` of the work that a pause or a reboot has ended
@@ -129,6 +131,8 @@ def _decode(fields: Fields) -> Unverified:
         record["takes_holds"] = True
     if fields.get("is_degraded"):
         record["is_degraded"] = True
+    if fields.get("failed_at_gpu"):
+        record["failed_at_gpu"] = True
     if fields.get("given_up"):
         record["given_up"] = fields["given_up"]
     if fields.get("failure"):

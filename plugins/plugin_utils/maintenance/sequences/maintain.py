@@ -30,6 +30,7 @@ from ..stages.assess import assess_change, assess_patch, assess_reboot, assess_r
 from ..stages.canary import save_fault
 from ..stages.context import Context
 from ..stages.early_build import discard_build
+from ..stages.gpu_failure import record_gpu_failure
 from ..stages.losses import Losses
 from ..stages.pause import end_pause, take_over_pause
 from ..stages.sample import with_sample
@@ -92,6 +93,7 @@ def _with_aftermath(context: Context, outcome: Outcome) -> Outcome:
         facts = parse_facts(context.host.probe(diagnoses=True))
         context.losses.drop_survivors(facts)
         if facts.is_probed:
+            record_gpu_failure(context, facts, outcome.blocker)
             if not outcome.keeps_drain:  # which has a record of its own
                 update_watch(context.host, facts, context.options, outcome.blocker)
             unrecorded = outcome.blocker.remedy.first_run if outcome.blocker else outcome.next_run

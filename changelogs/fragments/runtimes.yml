@@ -1,7 +1,7 @@
 ---
 breaking_changes:
   - >-
-    If ``container-toolkit`` now waits with "CRI-O has not started" or "has no nvidia runtime for its pods", that
+    18. If ``container-toolkit`` now waits with "CRI-O has not started" or "has no nvidia runtime for its pods", that
     runtime gives no pod a GPU. Follow the message, or list only the other runtimes in ``runtimes``.
 minor_changes:
   - >-

@@ -18,8 +18,8 @@ from tests.real.nvidia import cuda_library
 from tests.real.systemd import apt_repository, nvidia_packages
 
 MODULES = (
-    *("autofs4", "crc32c_generic", "efivarfs", "ext4", "nls_ascii", "nls_cp437", "nouveau", "vfat"),
-    *("virtio-rng", "virtio_blk", "virtio_net"),
+    *("autofs4", "crc32c_generic", "efivarfs", "ext4", "nls_ascii", "nls_cp437", "nouveau", "overlay"),
+    *("vfat", "virtio-rng", "virtio_blk", "virtio_net"),
 )
 UNUSED = (
     *("usr/src/nvidia-*/*/", "usr/src/linux-headers-*/arch/*/", "usr/src/linux-headers-*/include/*/"),
@@ -41,7 +41,10 @@ gpg --clearsign --output InRelease Release
 
 
 def build():
-    """Return the cached folder with the repositories `debian`, `updates` (the newer kernel) and `mirror` (NVIDIA's)."""
+    """Return the cached folder with the repositories.
+
+    They are `debian`, `updates` (the newer kernel), `next-driver` and `mirror` (NVIDIA's).
+    """
     parts = workshop.parts()
     toolkit = nvidia_packages.toolkit()
     smi = (nvidia_packages.PROGRAMS / "nvidia-smi").read_bytes()
@@ -65,6 +68,11 @@ def driver_version():
     return _version("libcuda1").partition("-")[0]
 
 
+def next_driver_version():
+    """Return a later version of the same length, which can replace the other in any file."""
+    return driver_version()[:-2] + "99"
+
+
 def mirror():
     """Return the value of `repository` for the mirror."""
     folder = build() / "mirror"
@@ -84,9 +92,9 @@ def _publish_debian(debs, folder, stand_ins):
     older, newer = workshop.kernels()
     old_version = _version(f"linux-image-{older}")
     new_version = _version(f"linux-image-{newer}")
-    debian, updates = folder / "debian", folder / "updates"
-    debian.mkdir()
-    updates.mkdir()
+    repositories = debian, updates, next_driver = [folder / name for name in ("debian", "updates", "next-driver")]
+    for repository in repositories:
+        repository.mkdir()
     for deb in debs.iterdir():
         name, version, _ = deb.name.split("_")
         with tempfile.TemporaryDirectory() as scratch:
@@ -98,8 +106,23 @@ def _publish_debian(debs, folder, stand_ins):
                 control = tree / "DEBIAN/control"
                 control.write_text(control.read_text().replace(newer, older).replace(new_version, old_version))
                 install.run("dpkg-deb", "-Znone", "--build", tree, debian)
-    for repository in (debian, updates):
+            elif version.startswith(driver_version()):
+                _renumber(tree, driver_version(), next_driver_version())
+                install.run("dpkg-deb", "-Znone", "--build", tree, next_driver)
+    for repository in repositories:
         (repository / "Packages").write_text(install.run("dpkg-scanpackages", ".", cwd=repository))
+
+
+def _renumber(tree, old, new):
+    """Replace a version in the names, the links and the contents of a package's files."""
+    for path in sorted(tree.rglob("*"), reverse=True):
+        if path.is_symlink():
+            target = str(path.readlink()).replace(old, new)
+            path.unlink()
+            path.symlink_to(target)
+        elif path.is_file():
+            path.write_bytes(path.read_bytes().replace(old.encode(), new.encode()))
+        path.rename(path.with_name(path.name.replace(old, new)))
 
 
 def _trim(tree, stand_ins):

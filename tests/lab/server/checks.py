@@ -9,11 +9,13 @@ from __future__ import annotations
 import re
 
 from tests.lab.server import archive
+from tests.lab.server.machine import BUILDS
+from tests.lab.server.workshop import kernels
 
 
-def assert_runs_the_driver(server, kernel):
+def assert_runs_the_driver(server, kernel, version=None):
     """Assert that this kernel runs with the module that DKMS installed, and that the packages are in order."""
-    version = archive.driver_version()
+    version = version or archive.driver_version()
     assert server.kernel() == kernel, server.kernel()
     modules = server.modules()
     assert "nvidia" in modules, modules
@@ -24,6 +26,13 @@ def assert_runs_the_driver(server, kernel):
     problems = server.run("dpkg --audit; systemctl --failed --no-legend").stdout
     assert not problems, problems
     assert "nvidia-kernel-dkms" in server.run("apt-mark showhold").stdout.split()
+
+
+def assert_built_before_the_outage(server):
+    """Assert that each kernel had one build, outside DKMS's own tree, and that nothing of it is left."""
+    assert server.read(BUILDS).splitlines() == [f"{kernel} /var/lib/bcd-build/dkms" for kernel in kernels()]
+    assert not server.exists("/var/lib/bcd-build")
+    assert server.run("ls /etc/dkms/nvidia*").stdout == "/etc/dkms/nvidia-current.conf\n"
 
 
 def assert_cdi_spec_is_usable(server):

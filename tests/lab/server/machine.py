@@ -11,8 +11,10 @@ import socket
 import time
 
 from tests.lab.labvm.guest import BOOT_TIMEOUT, Guest
-from tests.lab.server import disk, workshop
+from tests.lab.server import archive, disk, workshop
 from tests.real.container import wait_until
+
+BUILDS = "/var/log/builds"
 
 
 class Server(Guest):
@@ -45,6 +47,14 @@ class Server(Guest):
 
     def offer_newer_kernel(self):
         self.run("echo 'deb [trusted=yes] file:/srv/lab/updates ./' >>/etc/apt/sources.list")
+
+    def offer_next_driver(self):
+        """Its build gives the lab's modules its version, and adds a line to BUILDS."""
+        copy = "cp /srv/lab/modules/$kernelver/nvidia*.ko ."
+        renumber = f"sed -i s/{archive.driver_version()}/$PACKAGE_VERSION/g nvidia*.ko"
+        make = f'MAKE[0]="{copy} && {renumber} && echo $kernelver $dkms_tree >>{BUILDS}"\n'
+        self.run("cat >/etc/dkms/nvidia-current.conf", stdin=make.encode())
+        self.run("echo 'deb [trusted=yes] file:/srv/lab/next-driver ./' >>/etc/apt/sources.list")
 
     def confirm_key(self, password):
         """Answer shim's MokManager, which the boot after `mokutil --import` starts."""

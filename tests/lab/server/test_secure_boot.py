@@ -9,7 +9,8 @@ from __future__ import annotations
 import pytest
 
 from tests.lab.server.administrator import CONVERGE, PATCH_DAY, REBOOT
-from tests.lab.server.checks import assert_cdi_spec_is_usable, assert_runs_the_driver
+from tests.lab.server.archive import next_driver_version
+from tests.lab.server.checks import assert_built_before_the_outage, assert_cdi_spec_is_usable, assert_runs_the_driver
 from tests.lab.server.workshop import kernels
 
 pytestmark = pytest.mark.matrix
@@ -53,14 +54,16 @@ def test_the_kernel_checks_the_signature_of_a_module_that_is_loaded_already(serv
     assert REJECTED in server.run("insmod /srv/lab/modules/$(uname -r)/nvidia.ko", check=False).stderr
 
 
-def test_patch_day_boots_the_newer_kernel_with_the_module(server, admin):
+def test_patch_day_boots_the_newer_kernel_with_the_next_driver(server, admin):
     server.offer_newer_kernel()
+    server.offer_next_driver()
     run = admin.run(PATCH_DAY)
     assert run.rc == 0
     assert "Patched and verified (1): gpu-01" in run.text
     assert "GPU verification failed" not in run.text
     assert server.read("/sys/module/module/parameters/sig_enforce") == "Y\n"
-    assert_runs_the_driver(server, kernels()[1])
+    assert_runs_the_driver(server, kernels()[1], next_driver_version())
+    assert_built_before_the_outage(server)
     assert_cdi_spec_is_usable(server)
 
 

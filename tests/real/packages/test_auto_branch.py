@@ -90,10 +90,11 @@ SOURCES = {
 
 
 class Host(GpuHost):
-    """Transitional packages, the firmware and NVIDIA's pin have a driver's version, but not its files."""
+    """Transitional packages, the firmware, NVIDIA's pin and its tools have a driver's version, but not its files."""
 
     def _show_packages(self, installed):
-        self.driver = [it for it in installed if "-0ubuntu1.24" not in it[1] and not re.search("firmware|pin", it[0])]
+        others = "firmware|pin|modprobe|persistenced"
+        self.driver = [it for it in installed if "-0ubuntu1.24" not in it[1] and not re.search(others, it[0])]
         super()._show_packages(self.driver)
 
 

@@ -50,7 +50,13 @@ from .companions import moving_companions, service_follow_ups, with_companions, 
 from .components import find_components
 from .pinning import future_preferences, is_exact_pin, plan_pin, with_pin
 from .site_pins import DNF_MODULE, branch_of_stream, enabled_stream, is_module_disabled
-from .successors import describe_losses, removal_advice, versions_before_change, with_successors
+from .successors import (
+    describe_losses,
+    removal_advice,
+    versions_before_change,
+    with_successors,
+    without_tool_downgrades,
+)
 from .target import FAILS_UNTIL_REBOOT, INSTALL_FOLLOW_UP, MODULE_NAMES, Target, has_proprietary_module, parse_modinfo
 
 DKMS = "dkms"
@@ -171,7 +177,8 @@ def _continue_installation(
     choice = choice._replace(changes_packager=changes_packager)
     if changes_packager and target.packagers and NVIDIA not in target.packagers:
         return choice  # without NVIDIA's pin, which would make apt return to its packages
-    return with_pin(choice, bool(target.version), packages, history)
+    choice = with_pin(choice, bool(target.version), packages, history)
+    return without_tool_downgrades(choice, installation.library, packages.manager)
 
 
 def _beside_almalinux(choice: Choice, old_packager: str, target: Target, history: History) -> Choice:

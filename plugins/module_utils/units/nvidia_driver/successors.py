@@ -120,6 +120,23 @@ def with_successors(
     return extended, sorted(lost)
 
 
+def without_tool_downgrades(choice: Choice, library: str | None, manager: str) -> Choice:
+    """Return the choice so that, within a branch, it leaves the tools that are newer than the driver.
+
+    NVIDIA's debs accept any later nvidia-modprobe, so apt takes the newest, and would again after a downgrade. Only a
+    pinning package keeps the tools with their driver.
+    """
+    if manager != "apt" or choice.set.first or not library or branch_of(library) != branch_of(choice.version):
+        return choice
+    newest = max(version_key(library), version_key(choice.version))
+    tools = (package for name, package in choice.installed.items() if re.search(TOOLS, name))
+    newer = {tool.name for tool in tools if version_key(upstream(tool.version)) > newest}
+    return choice._replace(
+        wanted=tuple(want for want in choice.wanted if want.name not in newer),
+        unlocked=tuple(want for want in choice.unlocked if want.name not in newer),
+    )
+
+
 def _read_old_driver(packages: Packages, library: str | None, history: History) -> _OldDriver:
     inventory = read_inventory(packages, history, DRIVER_GLOBS)
     remembered = _remembered(history)

@@ -19,6 +19,8 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.driv
     require_source,
     require_target,
 )
+from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.update.driver import forecast_driver
+from ansible_collections.bettercompute.bcd.plugins.module_utils.system.maintenance.updates import Scope
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.unit import UNIT
 from tests.unit.fakes import promises
 from tests.unit.fakes.deb_apt import Apt
@@ -341,3 +343,14 @@ def test_a_kill_at_any_step_loses_nothing_on_dgx_os(site):
         return host.packages, host.locked(), host.running, host.active
 
     promises.a_kill_loses_nothing(UNIT, lambda: site(DGX_OS_7), {"version": R595}, shown)
+
+
+def test_a_newer_nvidia_modprobe_stays_where_no_pin_would_keep_an_older_one(site):
+    host = site((("nvidia-driver-570-open",),), "pinning")
+    before = dict(host.packages)
+    assert before["nvidia-modprobe"].startswith(R595)
+    converge(host, {"branch": "570", "hold": True})
+    update = forecast_driver(host, StateFiles(host), Scope(), refreshes=True)
+    assert update.is_possible
+    assert not update.transaction.incoming
+    assert host.packages == before

@@ -90,7 +90,7 @@ findings:
         - The GPU checks are V(iommu), V(gpus), V(gpu-health), V(secure-boot), V(dcgm), V(vendor-cdi),
           V(gpu-operator), V(holds), V(device-plugin), V(releases) and V(events).
         - The checks of training hosts are V(rdma), V(memlock), V(acs) and V(imex).
-        - The checks of system updates are V(driver-upgrades), V(driver-locks), V(kernel-updates),
+        - The checks of system updates are V(driver-branch), V(driver-upgrades), V(driver-locks), V(kernel-updates),
           V(next-kernel) and V(old-kernels).
         - V(gpu-requests) finds the containers and device plugins that get no GPU, as when only CDI is allowed.
         - V(daemon-reload) finds the containers that lose their GPUs when systemd reloads.

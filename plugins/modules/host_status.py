@@ -230,6 +230,11 @@ driver:
   returned: always
   type: str
   sample: 580.95.05
+ended_branch:
+  description: A warning, with the way to a supported branch.
+  returned: when NVIDIA has ended the installed driver's branch
+  type: str
+  version_added: 3.0.0
 trust:
   description:
     - The host's trust settings. C(signed) is whether signed specs are required, and C(demand) explains why. C(pins) has

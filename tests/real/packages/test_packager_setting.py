@@ -14,7 +14,8 @@ from tests.real.packages.test_almalinux import MODULE, AlmaHost
 from tests.real.packages.test_driver_620 import RememberingManager, use_sources
 from tests.real.packages.test_packagers import BUILD, assert_healthy, mirror, move_on
 from tests.unit.fakes import promises
-from tests.unit.fakes.driver_archives import R580, R580_UPDATE, R595
+from tests.unit.fakes.branch_dates import lasting_595  # noqa: F401
+from tests.unit.fakes.driver_archives import R580, R580_UPDATE, R595, canonical_driver
 
 stock = test_packagers.stock
 image = test_stock_images.stock

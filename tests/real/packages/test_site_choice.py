@@ -17,8 +17,9 @@ from tests.real.packages.test_auto_branch import EARLIER, LATER, OWN, Site
 from tests.real.packages.test_patch_updates import patch
 from tests.real.packages.test_sources import from_mirror
 from tests.unit.fakes import promises
+from tests.unit.fakes.branch_dates import lasting_595  # noqa: F401
 from tests.unit.lived_in.administrator import printed
-from tests.unit.units.nvidia_driver.test_guests import README, into_lxc
+from tests.unit.units.nvidia_driver.test_guests import into_lxc
 
 libraries_follow_updates = test_auto_branch.libraries_follow_updates
 AUTO = {"branch": "auto", "hold": True}

@@ -8,6 +8,7 @@ from __future__ import annotations
 import pytest
 
 from tests.real.packages.hosts import STAMP, converge
+from tests.real.packages.repositories import NEWER
 from tests.real.packages.stock_archives import LATE_595
 from tests.real.packages.stock_host import StockHost, trust_test_key
 from tests.real.packages.test_auto_branch import Site, debians, nvidias_rpms, publish
@@ -24,7 +25,7 @@ def matrix(*values):
 
 
 @pytest.mark.parametrize("source", ["el9", *matrix("ubuntu", "debian", "nvidia", "el10")])
-def test_neither_a_feature_branch_nor_the_consoles_card_decides(tmp_path, monkeypatch, source):
+def test_no_feature_branch_ending_branch_or_card_for_the_console_decides(tmp_path, monkeypatch, source):
     site = Site(tmp_path / "manager", source, monkeypatch)
     plug(site.host, "0000:01:00.0", A100)
     plug(site.host, SECOND, GT710)
@@ -32,8 +33,8 @@ def test_neither_a_feature_branch_nor_the_consoles_card_decides(tmp_path, monkey
 
     advice = " ".join(site.converge(AUTO)["units"][0]["advice"])
 
-    site.assert_runs(R595)
-    assert "Branch 595 is the newest supported one" in advice
+    site.assert_runs(R580)
+    assert "Branch 580 is the newest supported one" in advice
     assert f"does not support GPU {SECOND}" in advice
     assert not site.converge(AUTO)["changed"]
 
@@ -69,6 +70,6 @@ def test_the_hosts_own_550_gives_way_to_nvidias_repository(tmp_path, monkeypatch
 
     outcome = converge(host, {**AUTO, "repository": "vendor"})
 
-    assert host.machine.loaded == LATE_595
+    assert host.machine.loaded == {"debian": LATE_595, "rocky": NEWER}[image]  # only Rocky is offered 580
     assert "last resort" not in " ".join(outcome.notes)
     assert not [name for name, version in host.packages if version.startswith("550")]

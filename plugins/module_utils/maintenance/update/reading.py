@@ -35,6 +35,7 @@ from ...system.packages.upgrade import upgrade_for
 from ...system.packages.upgrade_resolver import Obstacle, Resolution, Resolver
 from ...units.k8s_join.packages.repository import EXCLUDED
 from ...units.k8s_join.packages.state import HELD_FILE, REPO
+from ...units.nvidia_driver.support import describe_ended_branch
 
 NVML_PACKAGES = re.compile(
     r"libnvidia-(compute.*|(.*-)?ml1?)|nvidia-driver-(NVML|cuda-libs)|nvidia-compute-G0\d"
@@ -55,6 +56,8 @@ def read_updates(resolver: Resolver, resolution: Resolution, transaction: Transa
     observed = resolver.observed
     updates = predict_updates(host, observed, transaction)
     updates["left_out"] = _group_by_cause(host, observed, resolver.obstacles(resolution))
+    if ended := describe_ended_branch(host, updates["versions"]["driver"]):
+        updates["warnings"].append(ended)
     if observed.distribution.id == "amzn":
         _add_newer_release(updates, resolver, transaction)
     return updates

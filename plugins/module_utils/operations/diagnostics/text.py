@@ -114,6 +114,7 @@ def format_status(result: Result) -> list[str]:
     parts = (
         ("next boot", _format_next_boot),
         ("rollout", _format_rollout),
+        ("driver", _format_driver),
         ("patch", _format_patch),
         ("units", _format_units),
         ("writers", _format_writers),
@@ -151,6 +152,11 @@ def _format_next_boot(result: Result) -> Iterator[str]:
 def _format_rollout(result: Result) -> Iterator[str]:
     if result.get("rollout"):
         yield from wrapped("  ", result["rollout"]["message"])
+
+
+def _format_driver(result: Result) -> Iterator[str]:
+    if result.get("ended_branch"):
+        yield from wrapped("  ", result["ended_branch"])
 
 
 def is_overdue(host: Result) -> bool:

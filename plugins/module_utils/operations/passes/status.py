@@ -39,6 +39,7 @@ from ...tenants.account import read_tenants
 from ...tenants.model import Kind
 from ...tenants.origins import Origins
 from ...units.fabric_manager.mismatch import mismatch_warnings
+from ...units.nvidia_driver.support import read_ended_branch
 from ..diagnostics.doctor.trust import trust_status
 from ..diagnostics.gpu_facts import ReadErrors
 from ..diagnostics.info import inventory
@@ -105,6 +106,8 @@ def _status(helper_errors: list[str]) -> dict[str, Any]:
     errors = ReadErrors()
     if warnings := errors.attempt("fabric_manager", mismatch_warnings, host):
         result["warnings"] = list(warnings)
+    if ended := errors.attempt("driver", read_ended_branch, host):
+        result["ended_branch"] = ended
     on_bus = errors.attempt("gpus", _gpus_on_bus, host) or ()
     tenants = errors.attempt("tenants", read_tenants, host) if on_bus or result["gpus"] else ()
     if tenants:

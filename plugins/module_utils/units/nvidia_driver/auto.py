@@ -15,7 +15,7 @@ from ...engine.host import Host
 from ...engine.plan import History, Plan, PlanBuilder, follow_up, follow_ups
 from ...engine.step import Step
 from ...engine.unit_names import NVIDIA_DRIVER as UNIT
-from ...errors import Refused
+from ...errors import Refused, join_texts
 from ...nvidia.chips import PciGpu
 from ...nvidia.console_cards import compute_gpus
 from ...nvidia.driver import OPEN, Loaded
@@ -140,6 +140,10 @@ def choose_branch(
         return AutoBranch(chosen.branch, _describe_site_choice(chosen.branch, support[chosen.branch], site))
     if (packagers and NVIDIA not in packagers) or not may_improve(int(chosen.branch), supported.last):
         chosen = chosen._replace(is_last_resort=False)
+    if support[chosen.branch].rank == Rank.SUPPORTED:
+        ending = [it for it in support if support[it].rank == Rank.ENDING and int(it) > int(chosen.branch)]
+        passed_over = (f"Branch {it} does not count: {support[it].problem}" for it in ending)
+        chosen = chosen._replace(reason=join_texts(chosen.reason, *passed_over))
     if supported.last and supported.last < max(map(int, indexed)):
         return chosen._replace(reason=f"{chosen.reason} This host needs {supported.words}.")
     return chosen
@@ -177,8 +181,9 @@ def _best_usable(
 
 
 def _chosen(branch: str, support: Support, need: str) -> AutoBranch:
-    if support.rank == Rank.SUPPORTED:
-        return AutoBranch(branch, f"Branch {branch} is the newest supported one that the sources offer for {need}.")
+    if support.rank >= Rank.ENDING:
+        reason = f"Branch {branch} is the newest supported one that the sources offer for {need}. {support.problem}"
+        return AutoBranch(branch, reason.strip())
     reason = f"Branch {branch} is the last resort: the sources offer no supported one for {need}. {support.problem}"
     return AutoBranch(branch, reason, is_last_resort=True)
 

@@ -50,6 +50,8 @@ def test_a_stored_capture_gives_its_results(path):
     results, recorded, _missing = replay(path.read_text())
     if recorded["health"].get("healthy") is False:  # the doctor of that release missed it on an unmonitored host
         recorded["doctor"]["findings"].append({"check": "gpu-health", "level": "failure"})
+    if path.name == "sick_gpus.capture.json":  # nor did it know that branch 550 had ended
+        recorded["doctor"]["findings"].append({"check": "driver-branch", "level": "warning"})
     assert summary(results) == summary(recorded)
 
 

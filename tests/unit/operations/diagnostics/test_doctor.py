@@ -393,6 +393,8 @@ def test_a_worker_without_allowed_clusters_is_reported(
 def gpus(monkeypatch: pytest.MonkeyPatch) -> GpuHost:
     """A healthy host that is not enrolled, with two GPUs of which one is held."""
     host = hold_host.hold_host()
+    host.machine.loaded = host.machine.disk = host.machine.library = "580.105.08"
+    host.sync()
     hold_host.converge_holds(host, hold_host.assign("a1", hold_host.uuids(host)[0]))
     host.calls.clear()
     monkeypatch.setattr(machine, "open_machine", lambda: host)

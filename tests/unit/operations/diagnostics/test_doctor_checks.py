@@ -559,6 +559,8 @@ def test_system_updates_are_reported_only_with_evidence() -> None:
     assert of("runtimes") == of("boot-order") == []
     assert of("driver-upgrades") == of("driver-locks") == of("kernel-updates") == of("next-kernel") == []
     assert of("old-kernels") == []
+    assert of("driver-branch") == []
+    assert [level for level, _message in of("driver-branch", ended_branch="It has ended.")] == ["warning"]
     assert [level for level, _message in of("next-kernel", next_boot=NextBoot("6", has_module=True))] == ["ok"]
 
 

@@ -82,7 +82,7 @@ def told(host: FakeHost) -> dict[str, Any]:
     result = status.status_result()
     assert host.files == files
     assert len(host.calls) == calls
-    assert set(result) - {"writers", "unenforced", "health"} == KEYS
+    assert set(result) - {"writers", "unenforced", "health", "ended_branch"} == KEYS
     assert max(map(len, result["report"])) <= COLUMNS, result["report"]
     assert status.status_text(result) == "\n".join(result["report"]) + "\n"
     json.dumps(result)

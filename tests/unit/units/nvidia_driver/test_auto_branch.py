@@ -10,6 +10,7 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.image import ImageHost, for_image
 from ansible_collections.bettercompute.bcd.plugins.module_utils.engine.secret import RunContext
 from tests.unit.fakes import promises
+from tests.unit.fakes.branch_dates import lasting_595  # noqa: F401
 from tests.unit.fakes.driver_hosts import (
     BLACKLIST,
     NEW,

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.maintenance.abil
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.doctor.probe import probe_gpus
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagnostics.verify.checks import read_bus
 from tests.unit.fakes import promises
+from tests.unit.fakes.branch_dates import lasting_595  # noqa: F401
 from tests.unit.fakes.driver_hosts import NEW, UNIT, converge_driver
 from tests.unit.units.nvidia_driver.test_auto_branch import AUTO, B200, GT710, H100, R595, V100, notes, offering
 

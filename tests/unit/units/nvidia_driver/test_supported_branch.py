@@ -10,10 +10,12 @@ import calendar
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import support
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.target import UNINSTALLER
 from tests.unit.fakes import promises
 from tests.unit.fakes.driver_hosts import NEW, OLD, UNIT, converge_driver, running
 from tests.unit.fakes.driver_machine import nvidia_debian
-from tests.unit.units.nvidia_driver.test_auto_branch import AUTO, GT710, R595, V100, notes, offering
+from tests.unit.units.nvidia_driver.test_auto_branch import AUTO, GT710, H100, K80, R595, V100, notes, offering
+from tests.unit.units.nvidia_driver.test_guests import into_lxc
 from tests.unit.units.nvidia_driver.test_source import MIRROR, SOURCE, StockHost
 
 R470, R610, R640 = "470.256.02", "610.43.02", "640.10.01"
@@ -27,7 +29,9 @@ def table_of_december_2026(monkeypatch):
 @pytest.mark.parametrize(
     ("date", "offered", "driver", "reason"),
     [
-        ((2027, 3, 31), (NEW, R595, R610), R595, "is the newest supported one"),
+        ((2026, 9, 30), (NEW, R595, R610), R595, "is the newest supported one"),
+        ((2026, 10, 2), (NEW, R595, R610), NEW, "Branch 595 does not count: NVIDIA's support for it ends in 2027-03."),
+        ((2027, 3, 31), (R595, R610, R640), R595, "for these GPUs. NVIDIA's support for it ends in 2027-03."),
         ((2027, 4, 1), (NEW, R595, R610), NEW, "is the newest supported one"),
         ((2027, 1, 5), (NEW, R640), NEW, "is the newest supported one"),
         ((2027, 1, 5), (OLD, R610), R610, "It is a feature branch or has ended"),
@@ -102,3 +106,42 @@ def test_a_host_keeps_an_ended_branch_and_gets_no_source():
     assert converge_driver(host, {**AUTO, "repository": MIRROR}).state == "converged"
     assert host.running.startswith(OLD)
     assert host.text(SOURCE) is None
+
+
+@pytest.mark.parametrize(
+    ("date", "driver", "gpu", "advice"),
+    [
+        ((2027, 1, 5), OLD, H100, "set branch to 580 or 620 on nvidia-driver, without version, and run rollout."),
+        ((2027, 1, 5), R610, H100, "set branch to 580 or 620 on"),
+        ((2027, 1, 5), OLD, V100, "set branch to 580 on"),
+        ((2027, 4, 1), R595, H100, "no security fixes after 2027-03. To move on, set branch to 580 or 620 on"),
+        ((2028, 3, 1), OLD, H100, "set branch to 620 on"),
+        ((2028, 3, 1), OLD, V100, "set branch to 580 on"),
+        ((2030, 1, 1), NEW, H100, "set branch to a supported one on"),
+        ((2027, 1, 5), R470, K80, "No supported branch drives GPU"),
+        ((2028, 7, 1), NEW, V100, "No supported branch drives GPU"),
+    ],
+)
+def test_an_ended_branch_is_named_with_those_that_drive_the_gpus(date, driver, gpu, advice):
+    host = running(driver, gpus=(gpu,)) if driver in (OLD, NEW) else offering(driver, gpus=(gpu,))
+    converge_driver(host, {"branch": driver[:3]})
+    host.unix = calendar.timegm((*date, 12, 0, 0))
+    warning = support.read_ended_branch(host)
+    assert warning.startswith(f"NVIDIA has ended driver branch {driver[:3]}")
+    assert advice in warning
+
+
+@pytest.mark.parametrize("driver", [NEW, R595, R640])
+def test_a_branch_in_its_last_month_or_one_that_is_unknown_has_not_ended(driver):
+    host = offering(driver)
+    converge_driver(host, {"branch": driver[:3]})
+    host.unix = calendar.timegm((2027, 3, 31, 12, 0, 0))
+    assert host.running == f"{driver} open"
+    assert support.read_ended_branch(host) == ""
+
+
+def test_no_rollout_is_advised_where_it_would_be_refused():
+    from_run_file = running(OLD)
+    from_run_file.put(UNINSTALLER, "")
+    assert support.read_ended_branch(from_run_file).endswith(f"To replace it, run {UNINSTALLER} first.")
+    assert "the hypervisor's. Change it there" in support.read_ended_branch(into_lxc(running(OLD)))

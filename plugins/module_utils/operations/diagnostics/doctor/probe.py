@@ -85,6 +85,7 @@ from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
 from .boot_order import check_boot_order
+from ....units.nvidia_driver.support import read_ended_branch
 from .dcgm import probe_dcgm
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_cut_off, probe_gpu_requests
@@ -154,6 +155,7 @@ def probe(host: Host, rdma_ports: int = 0, rdma_rate: int = 0) -> Snapshot:
         iommu=_probe_part(probe_iommu, host),
         gpus=_probe_part(probe_gpus, host),
         waiting_kernel=_probe_part(waiting_kernel, host),
+        ended_branch=_probe_part(read_ended_branch, host),
         upgrades=_probe_part(probe_upgrades, host),
         old_kernels=_probe_part(probe_old_kernels, host),
         driver_locks=_probe_part(probe_driver_locks, host),

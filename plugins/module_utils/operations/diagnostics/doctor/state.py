@@ -265,6 +265,7 @@ class Snapshot(NamedTuple):
     iommu: Iommu = Iommu()
     gpus: Gpus = Gpus()
     waiting_kernel: str = ""
+    ended_branch: str = ""  # a warning
     upgrades: Upgrades = Upgrades()
     old_kernels: tuple[str, ...] = ()  # warnings
     driver_locks: tuple[str, ...] = ()  # warnings

@@ -37,6 +37,12 @@ def kernel_updates(snapshot: Snapshot) -> Iterator[CheckResult]:
         yield CheckResult(WARNING, snapshot.waiting_kernel)
 
 
+def driver_branch(snapshot: Snapshot) -> Iterator[CheckResult]:
+    """Check that the driver's branch still gets fixes."""
+    if snapshot.ended_branch:
+        yield CheckResult(WARNING, snapshot.ended_branch)
+
+
 def driver_upgrades(snapshot: Snapshot) -> Iterator[CheckResult]:
     """Check that no unattended upgrade can replace the driver's libraries under the loaded module."""
     service, exposed = snapshot.upgrades
@@ -62,6 +68,7 @@ def next_kernel(snapshot: Snapshot) -> Iterator[CheckResult]:
 
 
 UPGRADE_CHECKS: dict[str, Callable[[Snapshot], Iterable[CheckResult]]] = {
+    "driver-branch": driver_branch,
     "driver-upgrades": driver_upgrades,
     "driver-locks": lambda snapshot: (CheckResult(WARNING, warning) for warning in snapshot.driver_locks),
     "kernel-updates": kernel_updates,

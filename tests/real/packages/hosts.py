@@ -19,6 +19,7 @@ from tests.unit.fakes.fake_host import find_file
 
 ZYPP_CONF = "/etc/zypp/zypp.conf"
 CHANGES_PACKAGES = {"install", "swap", "remove", "purge", "--purge", "-e"}
+PACKAGER_PIN = "/etc/apt/preferences.d/bcd-driver-packager.pref"
 PRIVATE = "/var/cache/bcd-patch-"
 
 
@@ -28,6 +29,10 @@ def attach(host, manager, on_change=lambda installed: None):
     def program(_host, argv):
         for path in [path for path in host.files if path.startswith(PRIVATE)]:
             manager.write(path, host.text(path))
+        if host.exists(PACKAGER_PIN):
+            manager.write(PACKAGER_PIN, host.text(PACKAGER_PIN))
+        elif manager.read(PACKAGER_PIN):
+            manager.write(PACKAGER_PIN, "")
         done = manager.run_for(argv, host.text, host.put)
         if CHANGES_PACKAGES & set(argv) and not {"-s", "--assumeno", "--dry-run"} & set(argv):
             on_change(manager.installed())

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import pytest
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import archive_pin
 from tests.real.packages import test_packagers, test_stock_images, upstream_archives
 from tests.real.packages.hosts import DRIVER, GpuHost, administer, converge
 from tests.real.packages.repositories import NEW
+from tests.real.packages.site_repository import publish_debs
 from tests.real.packages.test_almalinux import MODULE, AlmaHost
 from tests.real.packages.test_driver_620 import RememberingManager, use_sources
 from tests.real.packages.test_packagers import BUILD, assert_healthy, mirror, move_on
@@ -83,6 +85,65 @@ def test_the_setting_and_then_the_priorities_decide_for_a_bare_host(stock, prior
     add_nvidias_source(host, priority)
     converge(host, settings)
     assert package in host.packages
+
+
+@matrix
+@pytest.mark.parametrize("is_source_later", [False, True])
+def test_ubuntus_desktop_packages_stay_beside_nvidias_source_and_get_their_updates(stock, is_source_later):
+    host = stock("ubuntu").host
+    settings = {"branch": "580", "packager": "ubuntu-desktop", "components": ["video"]}
+    if is_source_later:
+        converge(host, settings)
+    add_nvidias_source(host, 600)
+    if not is_source_later:
+        converge(host, settings)
+    before = set(host.packages)
+
+    host.update_system()
+
+    assert DESKTOP in host.packages
+    assert {it for it in before if "nvidia" in it[0]} <= set(host.packages)
+    move_on(host, R580_UPDATE)
+    host.update_system()
+    assert ("nvidia-dkms-580-open", R580_UPDATE + BUILD) in host.packages
+    assert not [name for name, version in host.packages if version.endswith("ubuntu1")]
+
+
+@matrix
+def test_ubuntus_desktop_packages_stay_if_one_server_mirrors_both_sources(stock):
+    host = stock("ubuntu").host
+    converge(host, {"branch": "580", "packager": "ubuntu-desktop"})
+    add_nvidias_source(host, 500)
+    names = " ".join(name for name, version in host.packages if version.endswith(BUILD))
+    host.real.write(archive_pin.PATH, f'Package: {names}\nPin: origin ""\nPin-Priority: 99\n')
+    host.update_system()
+    assert DESKTOP in host.packages
+
+
+@matrix
+def test_nvidias_packages_stay_when_ubuntu_is_ahead(stock):
+    host = stock("ubuntu").host
+    add_nvidias_source(host, 500)
+    converge(host, {"branch": "580", "packager": "nvidia"})
+    ahead = [it for it in canonical_driver("580.126.09") if it.fields.get("Architecture") != "i386"]
+    publish_debs(host.real, *ahead)
+
+    host.update_system()
+
+    assert ("nvidia-dkms-580-open", f"{R580_UPDATE}-0ubuntu1") in host.packages
+    assert not [name for name, version in host.packages if version.endswith(BUILD)]
+
+
+@matrix
+def test_debians_packages_stay_beside_nvidias_source(tmp_path):
+    manager = RememberingManager(tmp_path / "manager", "ubuntu", upstream_archives.debian_12())
+    manager.distribution = manager.distribution._replace(os_release="ID=debian\nVERSION_ID=12\n")
+    use_sources(manager, "debian", "nvidia")
+    host = GpuHost(manager)
+    converge(host, {"branch": "auto", "open": True, "packager": "distribution"})
+    before = {it for it in manager.installed() if it[0] != "dkms"}
+    manager.upgrade_everything()
+    assert before <= set(manager.installed())
 
 
 def under_secure_boot(image, source="earlier"):

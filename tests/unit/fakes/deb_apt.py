@@ -367,12 +367,17 @@ def _pinned_priority(preferences, name, version):
     for stanza in preferences.split("\n\n"):
         fields = dict(re.findall(r"(?m)^([\w-]+): *(.*)$", stanza))
         kind, _space, versions = fields.get("Pin", "").partition(" ")
-        if kind != "version" or fields["Package"] == "*" or not fnmatch.fnmatchcase(version, versions):
+        if kind != "version" or fields["Package"] == "*" or not _matches(version, versions):
             continue
         for glob, _colon, suffix in (pattern.partition(":") for pattern in fields["Package"].split()):
-            if suffix in ("any", architecture) and fnmatch.fnmatchcase(stem, glob):
+            if suffix in ("any", architecture) and _matches(stem, glob):
                 return int(fields["Pin-Priority"])
     return 0
+
+
+def _matches(text, pattern):
+    """A pin has a glob, or a regular expression between slashes."""
+    return re.search(pattern[1:-1], text) if pattern.startswith("/") else fnmatch.fnmatchcase(text, pattern)
 
 
 @cache

@@ -108,7 +108,7 @@ KEPT = (
     ),
     Kept(
         "keeps updates from mixing the distribution's driver with NVIDIA's",
-        ("/etc/apt/preferences.d/bcd-nvidia-driver.pref",),
+        ("/etc/apt/preferences.d/bcd-nvidia-driver.pref", "/etc/apt/preferences.d/bcd-driver-packager.pref"),
     ),
     Kept(
         "keeps needrestart from restarting GPU services between a driver update and its reboot",

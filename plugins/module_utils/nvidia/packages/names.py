@@ -17,6 +17,7 @@ from ...system.packages.model import Package, upstream
 
 TOOLKIT = ("nvidia-container-toolkit",)
 PIN = "nvidia-driver-pinning-"  # followed by a branch or a version
+NVIDIAS_REVISION = "-(0ubuntu1|[1-9](ubuntu[0-9])?)$"  # of its debs for Ubuntu; apt reads this expression too
 
 # The packagers. Their packages cannot be mixed. A rollout's record stores these names.
 NVIDIA = "NVIDIA's packages"
@@ -110,7 +111,7 @@ def ubuntu_packager(name: str, version: str) -> str:
         return NVIDIA
     if series[2]:
         return UBUNTU_SERVER
-    if int(series[1]) < 590 and re.search(r"-(0ubuntu1|[1-9](ubuntu\d)?)$", version):
+    if int(series[1]) < 590 and re.search(NVIDIAS_REVISION, version):
         return NVIDIA
     return UBUNTU_DESKTOP
 

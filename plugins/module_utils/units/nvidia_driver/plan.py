@@ -29,6 +29,7 @@ from .foreign import describe_ignored, unmet_settings
 from .headers import FIRST_INSTALL, plan_headers
 from .lxc_guest import plan_guest
 from .needrestart import plan_needrestart, plan_needrestart_removal
+from .packager_pin import plan_packager_pin
 from .packages import unlock_headers
 from .persistence import plan_persistence, plan_persistence_removal
 from .pinning import release_pin
@@ -112,6 +113,7 @@ def _with_late_blacklist(steps: tuple[Step, ...]) -> tuple[Step, ...]:
 
 def _plan_after_predicted_install(settings: Settings, observed: State, history: History) -> Plan:
     builder = PlanBuilder()
+    plan_packager_pin(builder, observed.packager_pin)
     if observed.kernel_lock:
         plan_kernel_lock(builder, settings, observed.kernel_lock, history)
         _report_unlocked_kernel(builder, settings, observed.kernel_lock, history)
@@ -126,6 +128,7 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
     if observed.known_after:
         return _plan_after_predicted_install(settings, observed, history)
     plan_lock_upkeep(builder, observed, history)
+    plan_packager_pin(builder, observed.packager_pin)
     source = plan_pinned_source(builder, observed.source, observed.pin, history)
     if history.is_image and not observed.image_kernel:
         builder.defer("Install the driver")
@@ -243,6 +246,7 @@ def absent(observed: State, history: History) -> Plan:
     """Remove the package source and bcd's unit files; workloads need the driver. Finish an interrupted pass."""
     builder = PlanBuilder()
     plan_pinned_source(builder, observed.source, observed.pin, history)
+    plan_packager_pin(builder, observed.packager_pin)
     plan_lock_upkeep(builder, observed, history)
     if observed.locks:
         report_remaining_lock(builder, observed.locks, history, NVIDIA_DRIVER)

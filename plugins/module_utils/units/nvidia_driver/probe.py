@@ -60,8 +60,10 @@ from .components import missing_components, missing_defaults
 from .disabled_modules import describe_disabled
 from .foreign import foreign_driver, lacks_known_module
 from .headers import FIRST_INSTALL, Kernels, has_module, kernel_globs, probe_kernels
+from .lxc_guest import with_guests_source
 from .needrestart import probe_needrestart
 from .packager import require_packagers, signed_packager_advice
+from .packager_pin import probe_packager_pin
 from .persistence import probe_persistence
 from .plan import has_nothing_to_do, holds_kernel, is_loaded
 from .reload import CORE_MODULE, SERVICES, DriverUsage, Module, pending_services
@@ -103,7 +105,7 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
         gpu_operator.refuse_beside(host, gpu_operator.DRIVER, NVIDIA_DRIVER)
         if is_lxc_guest(host) and not host.is_image and gpus(host):
             return _probe_guest(host, settings, history)
-    observed = _probe_driver(host, settings, history)
+    observed = _with_packager_pin(host, settings, _probe_driver(host, settings, history))
     if observed.known_after:
         return _with_predicted_kernels(host, settings, observed, history)
     if settings is None or has_nothing_to_do(observed):
@@ -113,8 +115,20 @@ def probe(host: Host, settings: Settings | None, history: History) -> State:
     return _with_source_and_kernels(host, settings, observed, history)
 
 
+def _with_packager_pin(host: Host, settings: Settings | None, observed: State) -> State:
+    """Add the pin of a named packager. It stays as it is until the host has that packager's driver."""
+    if settings and settings.packager and not observed.known_after:
+        if has_nothing_to_do(observed) or observed.foreign:
+            return observed
+        target, _notes = target_of(settings, observed)
+        if not is_installed(target, observed):
+            return observed
+    version = None if observed.known_after else observed.library
+    return observed._replace(packager_pin=probe_packager_pin(host, observed.packagers, version))
+
+
 def _probe_guest(host: Host, settings: Settings, history: History) -> State:
-    """Read the hypervisor's driver, and an LXC guest's libraries and their packages."""
+    """Read the hypervisor's driver, and an LXC guest's libraries, their packages and their source."""
     loaded = loaded_driver(host)
     observed = State(
         gpus(host),

@@ -62,6 +62,7 @@ class State(NamedTuple):
     companions: Companions = Companions()
     source: SourceState = SourceState(SOURCE)
     pin: Pin = Pin()
+    packager_pin: Pin = Pin()
     needrestart: Needrestart = Needrestart()  # read if the loaded driver is not the requested one, and for a removal
     kernels: Kernels | None = None  # read only for an installed DKMS driver
     kernel_lock: Packages | None = None  # read only if the kernel has a lock or may need one, or `holdKernel` is true

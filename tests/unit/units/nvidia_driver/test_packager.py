@@ -8,8 +8,9 @@ from __future__ import annotations
 import pytest
 
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver.target import UNINSTALLER
-from tests.unit.fakes.driver_archives import DGX_OS_7, R580_UPDATE
-from tests.unit.fakes.driver_hosts import NEW, bare, converge_driver, running
+from tests.unit.fakes import promises
+from tests.unit.fakes.driver_archives import DGX_OS_7, R580_UPDATE, nvidia_driver
+from tests.unit.fakes.driver_hosts import NEW, UNIT, bare, converge_driver, running
 from tests.unit.fakes.fake_host import Killed
 from tests.unit.units.nvidia_driver import test_successors
 from tests.unit.units.nvidia_driver.test_secure_boot import ON, SECURE_BOOT
@@ -107,3 +108,26 @@ def test_secure_boot_gets_the_signed_module_of_the_series_and_keeps_it_without_a
     host.boot()
     assert host.running
     assert "accepts only signed modules" in refusal(host, {"branch": "580", "packager": "nvidia"})
+
+
+def test_ubuntus_desktop_packages_outlast_an_upgrade_for_as_long_as_they_are_named(site):
+    host = site(((f"nvidia-headless-580-open={R580_UPDATE}-0ubuntu0.24.04.1",),), NVIDIAS)
+    host.apt.offer(nvidia_driver(R580_UPDATE))
+    before = dict(host.packages)
+    settings = {"branch": "580", "packager": "ubuntu-desktop"}
+    assert promises.check_is_truthful(UNIT, lambda: host, settings).state == "converged"
+    host.apt.upgrade()
+    assert before.items() <= host.packages.items()
+
+    converge(host, {"branch": "580"})
+    assert not host.names("/etc/apt/preferences.d")
+
+
+@pytest.mark.slow
+def test_the_pin_stays_with_the_installed_packager_while_a_change_waits(site):
+    host = site(())
+    converge(host, {"branch": "580", "packager": "ubuntu-desktop"})
+    before = dict(host.packages)
+    converge_driver(host, {"branch": "580", "packager": "nvidia"}, max_disruption="none")
+    host.apt.upgrade()
+    assert host.packages == before

@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.real.packages import test_auto_branch
@@ -228,27 +230,36 @@ def test_the_managed_source_stays_off_and_patch_names_it(tmp_path, distribution)
 
 
 @pytest.mark.parametrize(
-    ("source", "install"),
+    ("source", "libraries"),
     [
-        ("ubuntu", "apt-get -y install libnvidia-compute-580-server"),
-        matrix("el10", "dnf -y install nvidia-driver-cuda-libs"),
+        ("ubuntu", {"libnvidia-compute-580-server", "nvidia-utils-580-server"}),
+        matrix("nvidia", {"libnvidia-compute-580"}),
+        matrix("debian", {"libcuda1", "libnvidia-ml1", "nvidia-smi"}),
+        matrix("el9", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
+        matrix("el10", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
     ],
 )
-def test_an_lxc_guest_keeps_the_libraries_of_the_hypervisors_driver(tmp_path, monkeypatch, source, install):
+def test_an_lxc_guest_gets_and_keeps_the_libraries_of_the_hypervisors_driver(tmp_path, monkeypatch, source, libraries):
     site = Site(tmp_path / "manager", source, monkeypatch)
     host = site.host
-    site.offer(OWN)
+    site.offer(OWN, LATER)
     host.module_files[host.release] = f"{OWN} open"
     into_lxc(host.load("nvidia", "nvidia_uvm"))
-    [wait] = promises.converge_unit(DRIVER, host, README).pending
-    assert f"Install those of {OWN}" in wait.message
+    settings = {"branch": "auto"}
 
-    refresh(site)
-    administer(host, install)
-    libraries = site.manager.installed()
+    converge(host, settings)
+
+    installed = site.manager.installed()
+    assert libraries <= {name for name, version in installed if version.startswith(OWN)}
+    assert libraries <= site.manager.locked()
+    assert not [name for name, _version in installed if re.search("dkms|kmod|kernel-source", name)]
+
     site.offer(OWN, NEWER, LATER)
-    converge(host, README)
-    updates = patch(host)
+    assert "the hypervisor's" in patch(host)["left_out"][-1]["message"]
+    assert libraries <= {name for name, version in site.manager.installed() if version.startswith(OWN)}
 
-    assert "the hypervisor's" in updates["left_out"][-1]["message"]
-    assert [it for it in site.manager.installed() if "versionlock" not in it[0]] == libraries
+    host.running = f"{LATER} open"
+    host.show()
+    converge(host, settings)
+    assert driver_versions(host.driver) == {LATER}
+    assert not [name for name, _version in site.manager.installed() if re.search("dkms|kmod|kernel-source", name)]

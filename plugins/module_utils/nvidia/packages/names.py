@@ -157,6 +157,35 @@ def driver_sets(
     )
 
 
+def library_sets(distribution: Distribution, branch: str) -> tuple[PackageSet, ...]:
+    """Return the sets with CUDA's and NVML's libraries that need no kernel module, in order of preference.
+
+    They have nvidia-smi too, except on rpm systems, where its package requires the module. All of SUSE's do.
+    """
+    if distribution.is_ubuntu:
+        series = {UBUNTU_SERVER: f"-{branch}-server", UBUNTU_DESKTOP: f"-{branch}"}
+        series[NVIDIA] = f"-{branch}" if int(branch) < 590 else ""
+        return tuple(
+            PackageSet(
+                packager,
+                tuple(stem + suffix for stem in ("libnvidia-compute", *smi_packages(distribution, packager, branch))),
+                packager=packager,
+            )
+            for packager, suffix in series.items()
+        )
+    if distribution.family == "debian":
+        libraries = ("libcuda1", "libnvidia-ml1")
+        return tuple(
+            PackageSet(packager, smi_packages(distribution, packager, branch), parts=libraries, packager=packager)
+            for packager in (NVIDIA, DEBIAN)
+        )
+    if distribution.family == "suse":
+        return ()
+    stream = _red_hat(distribution, branch, is_open=True).stream
+    parts = ("libnvidia-ml", "nvidia-driver-NVML")  # one of them, before branch 610
+    return (PackageSet(NVIDIA, ("nvidia-driver-cuda-libs",), parts=parts, stream=stream),)
+
+
 def archive_advice(distribution: Distribution) -> str:
     """Return a sentence on the components of Debian's or Ubuntu's archive that the driver needs, or ""."""
     if distribution.family != "debian":

@@ -59,7 +59,7 @@ def foreign_driver(host: Host, packages: Packages, library: str | None, module: 
 def _identify(host: Host, packages: Packages, library: str | None, module: ModuleFile | None) -> Foreign | None:
     names = [name for name, package in packages.installed.items() if is_driver_version(package.version)]
     if is_lxc_guest(host):
-        replacing = "Change it there, and then install the libraries of that version here."
+        replacing = "Change it there, and then run converge here for its libraries."
         return Foreign(OF_HYPERVISOR, replacing, is_lockable=bool(names) and not host.exists(UNINSTALLER))
     vgpu_packages = [name for name in names if name.startswith(VGPU_PACKAGES)]
     evidence = list(vgpu_packages)

@@ -140,7 +140,8 @@ def _probe_guest(host: Host, settings: Settings, history: History) -> State:
     )
     if settings.branch == AUTO:
         observed = observed._replace(auto=keep_driver(host, loaded, None, None) or AutoBranch(""))
-    return observed._replace(installation=_read_installation(host, NVIDIA_DRIVER, observed, history))
+    installation = _read_installation(host, NVIDIA_DRIVER, observed, history)
+    return with_guests_source(host, settings, observed._replace(installation=installation), installation, history)
 
 
 def _with_source_and_kernels(host: Host, settings: Settings, observed: State, history: History) -> State:

@@ -75,7 +75,7 @@ class State(NamedTuple):
     other_packager: str = ""  # that of the requested driver on disk, if the setting does not allow it
     site: SiteChoice = SiteChoice()  # read only for a first driver, a change of version and an update
     skipped_console: tuple[PciGpu, ...] = ()  # the host's only cards, if they stay without a driver
-    is_lxc_guest: bool = False  # then only the driver, `installation` and `auto` are read
+    is_lxc_guest: bool = False  # then only the driver, `installation`, `auto` and `source` are read
 
     @property
     def foreign(self) -> Foreign | None:

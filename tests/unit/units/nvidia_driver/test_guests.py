@@ -10,8 +10,14 @@ import pytest
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia import fabric, pci
 from ansible_collections.bettercompute.bcd.plugins.module_utils.nvidia.next_boot.check import check_next_boot
 from tests.unit.fakes import promises
+from tests.unit.fakes.driver_archives import R595
 from tests.unit.fakes.driver_hosts import NEW, OLD, UNIT, bare, converge_driver, running
+from tests.unit.fakes.fake_host import Killed
+from tests.unit.units.nvidia_driver import test_successors
+from tests.unit.units.nvidia_driver.test_source import MIRROR, StockHost
+from tests.unit.units.nvidia_driver.test_successors import HEADLESS, NVIDIAS, converge
 
+site = test_successors.site
 README = {"branch": "auto", "repository": "vendor", "hold": True}
 LIBRARIES = ("libnvidia-compute-580-server", "nvidia-utils-580-server")
 
@@ -31,6 +37,8 @@ def into_lxc(host):
 def lxc_guest(gpus=("2330",)):
     host = into_lxc(running(NEW, "-open", gpus))
     host.packages = dict.fromkeys(LIBRARIES, f"{NEW}-0ubuntu0.24.04.1")
+    for branch in ("550", "580"):
+        host.repo[f"libnvidia-compute-{branch}-server"] = host.repo[f"nvidia-utils-{branch}-server"]
     return host
 
 
@@ -72,15 +80,90 @@ def test_an_lxc_guest_cannot_have_another_branch():
     assert changes(host) == []
 
 
-def test_an_lxc_guest_waits_for_the_libraries_of_the_hypervisors_new_driver():
+def new_guest():
+    host = lxc_guest()
+    host.packages = {}
+    for path in [path for path in (*host.files, *host.links) if "libnvidia-ml" in path]:
+        host.files.pop(path, None)
+        host.links.pop(path, None)
+    return host
+
+
+def load_in_hypervisor(host, version):
+    host.running = f"{version} open"
+    host.show()
+
+
+@pytest.mark.parametrize("settings", [README, {"branch": "580"}, {"version": NEW}])
+def test_a_new_lxc_guest_gets_the_libraries_of_the_hypervisors_version(settings):
+    host = new_guest()
+    assert promises.check_is_truthful(UNIT, lambda: host, settings).state == "converged"
+    assert host.packages == dict.fromkeys(LIBRARIES, f"{NEW}-0ubuntu0.24.04.1")  # although the source has a newer one
+    assert host.held == set(LIBRARIES)
+    promises.second_pass_is_quiet(UNIT, host, settings)
+
+
+def test_an_lxc_guest_gets_no_libraries_that_would_bring_a_module(site):
+    host = into_lxc(site((("nvidia-driver-580-open",),), NVIDIAS))
+    before = dict(host.packages)
+    load_in_hypervisor(host, R595)
+    [wait] = converge_driver(host, {"branch": "auto"}).pending
+    assert "would bring a kernel module" in wait.message
+    assert host.packages == before
+
+    host.apt.set_up([["nvidia-driver-580-open-"]])
+    assert converge_driver(host, {"branch": "auto"}).state == "converged"
+    assert host.packages["libnvidia-compute-595"].startswith(R595)
+
+
+@pytest.mark.slow
+def test_an_lxc_guest_finishes_a_killed_change_of_its_libraries(site):
+    host = into_lxc(site(HEADLESS, NVIDIAS))
+    host.apt.set_up([["nvidia-headless-580-server-open-"]])
+    converge_driver(host, {"branch": "auto"})
+    load_in_hypervisor(host, R595)
+    host.apt.dies = True
+    with pytest.raises(Killed):
+        converge_driver(host, {"branch": "auto"})
+    converge(host, {"branch": "auto"})
+    assert {"libnvidia-compute-595-server", "nvidia-utils-595-server"} <= host.locked()
+
+
+def test_an_lxc_guest_gets_the_source_that_has_its_libraries():
+    host = StockHost()
+    host.module_files[host.release] = f"{NEW} open"
+    into_lxc(host.load("nvidia", "nvidia_uvm"))
+    assert converge_driver(host, {"branch": "auto", "repository": MIRROR}).state == "converged"
+    assert host.packages == {"nvidia-driver-cuda": f"{NEW}-1"}
+
+
+def test_an_lxc_guest_follows_the_hypervisors_new_driver():
     host = lxc_guest()
     converge_driver(host, README)
-    host.running = f"{OLD} open"
-    host.show()
-    [wait] = converge_driver(host, README).pending
-    assert f"driver {OLD}, but its libraries are {NEW}" in wait.message
+    load_in_hypervisor(host, OLD)
+    assert converge_driver(host, README).state == "converged"
+    assert sorted(host.packages) == sorted(host.held) == ["libnvidia-compute-550-server", "nvidia-utils-550-server"]
+
+
+def test_an_lxc_guest_keeps_its_libraries_if_no_source_has_the_hypervisors():
+    host = lxc_guest()
+    converge_driver(host, {"branch": "auto"})
+    load_in_hypervisor(host, "580.1.02")
+    [wait] = converge_driver(host, {"branch": "auto"}).pending
+    assert f"driver 580.1.02, but its libraries are {NEW}" in wait.message
+    assert "Set repository to a source of 580.1.02" in wait.message
     assert wait.in_spec == "failed"
-    assert f"apt-mark unhold {' '.join(LIBRARIES)}" in wait.message
+    assert host.held == set(LIBRARIES)
+
+
+def test_no_package_is_installed_over_an_lxc_guests_run_file():
+    host = lxc_guest()
+    host.packages = {}
+    host.put("/usr/bin/nvidia-uninstall", "")
+    load_in_hypervisor(host, OLD)
+    [wait] = converge_driver(host, README).pending
+    assert f"Install those of {OLD} with NVIDIA's .run file" in wait.message
+    assert changes(host) == []
 
 
 def test_an_lxc_guest_waits_for_the_hypervisor_to_load_the_driver():

@@ -38,9 +38,9 @@ options:
     description:
       - The driver branch, such as V(580), or V(auto).
       - With V(auto), a host that has a driver keeps its branch and, unless O(open) is given, its flavor. Any other gets
-        the newest supported production or long-term branch that its package sources offer for its GPUs. If they have
-        none, O(repository) is added. A feature branch or an ended one is the last resort. An image
-        without a driver is refused. V(auto) cannot be combined with O(version).
+        the newest supported production or long-term branch that its package sources offer for its GPUs, if possible
+        with six months left. If they have none, O(repository) is added. A feature branch or an ended one is the last
+        resort. An image without a driver is refused. V(auto) cannot be combined with O(version).
       - With any branch, an old card for the console may stay without a driver beside newer GPUs.
       - A host needs this option or O(version), from this task or an earlier one.
     type: str
@@ -68,6 +68,7 @@ options:
         from NVIDIA if its pinning package is installed. Among equals, Ubuntu gets its server series, and Debian gets
         NVIDIA's packages.
       - Another packager is a driver change, even at the same version. Fabric Manager and IMEX change with it.
+      - C(/etc/apt/preferences.d/bcd-driver-packager.pref) keeps apt's upgrades with the named packager.
       - A host with a GPU is refused if its distribution has no such packages, or if no source offers them.
     type: str
     choices: [ubuntu-server, ubuntu-desktop, distribution, nvidia]
@@ -162,8 +163,8 @@ notes:
     metapackage is installed, current and not held.
   - A first driver follows the host's apt preferences, version locks, pinning package and enabled stream. A named driver
     replaces only the last two, with a warning.
-  - A vGPU guest without a driver is refused. An LXC guest gets no driver. Its libraries must match the hypervisor's
-    module, and their packages are locked unless O(hold=false).
+  - A vGPU guest without a driver is refused. An LXC guest gets only the libraries of the hypervisor's version,
+    locked unless O(hold=false).
   - A driver from a C(.run) file, from NVIDIA vGPU software, from RPM Fusion or of unknown origin is accepted if it
     matches the settings. Otherwise the task is refused, and no package is installed over it. A setting that such a
     driver does not need gets a warning. The unit waits if the driver lacks one of the O(components). bcd cannot lock

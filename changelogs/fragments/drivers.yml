@@ -1,0 +1,19 @@
+---
+minor_changes:
+  - >-
+    nvidia_driver - ``branch: auto`` gives a bare host no branch with under six months of support left, if the sources
+    offer a longer one. Until March 2027 that is 580 instead of 595, where 620 is not offered.
+  - >-
+    nvidia_driver - an LXC guest gets the libraries of the hypervisor's driver version, and follows a change of that
+    version. They come from ``repository`` if its own sources lack them.
+  - >-
+    patch playbook, host_doctor, host_status - they warn if NVIDIA has ended the driver's branch, and name the branches to
+    roll out. The doctor's check is ``driver-branch``, and the status has ``ended_branch``.
+bugfixes:
+  - >-
+    nvidia_driver - beside ``cuda-keyring``, a system upgrade replaced the packages of ``packager: ubuntu-desktop`` or
+    Debian's with NVIDIA's, and ``converge`` swapped them back. Ubuntu's newer build likewise replaced those of
+    ``packager: nvidia``.
+  - >-
+    patch playbook - with NVIDIA's packages of branch 535, every run downgraded ``nvidia-modprobe``, upgraded it again
+    and rebooted the host.

@@ -166,8 +166,8 @@ def test_a_bare_host_gets_its_first_driver_and_an_idle_one_another(monkeypatch):
     admin = Administrator(host, monkeypatch)
     units = units_of("gpus.yml")
     assert admin.converge(units)["state"] == "converged"
-    assert host.machine.loaded.startswith("595.")
-
-    units["nvidia-driver"]["branch"] = "580"
-    assert admin.converge(units)["state"] == "converged"
     assert host.machine.loaded.startswith("580.")
+
+    units["nvidia-driver"]["branch"] = "595"
+    assert admin.converge(units)["state"] == "converged"
+    assert host.machine.loaded.startswith("595.")

@@ -40,7 +40,6 @@ from ...units.nvidia_driver.companions import probe_companions
 from ...units.nvidia_driver.foreign import Foreign
 from ...units.nvidia_driver.headers import Kernels, boots_another, plan_headers
 from ...units.nvidia_driver.packager import describe_packagers
-from ...units.nvidia_driver.packager_pin import plan_packager_pin
 from ...units.nvidia_driver.packages import InstallImpact, plan_install
 from ...units.nvidia_driver.plan import has_nothing_to_do, plan_kernel_lock
 from ...units.nvidia_driver.probe import with_installation
@@ -329,7 +328,6 @@ def _plan(settings: Settings, observed: State, history: History) -> Plan:
         raise _not_offered(settings, target, installation.packages, observed.source.turned_off)
     if observed.kernels and not builder.plan().steps:
         plan_headers(builder, observed.kernels, history)
-    plan_packager_pin(builder, observed.packager_pin)  # before the system's update, even if no pass has written it
     return builder.plan()
 
 

@@ -121,6 +121,17 @@ def test_ubuntus_desktop_packages_stay_if_one_server_mirrors_both_sources(stock)
 
 
 @matrix
+def test_a_patch_updates_ubuntus_desktop_packages_beside_nvidias_source(stock):
+    site = stock("ubuntu")
+    add_nvidias_source(site.host, 600)
+    converge_section(site, {"nvidia-driver": {"branch": "580", "packager": "ubuntu-desktop"}, "fabric-manager": {}})
+    move_on(site.host, R580_UPDATE)
+    run = site.run("patch")
+    assert not run.has_failed, run.summary
+    assert ("nvidia-dkms-580-open", R580_UPDATE + BUILD) in site.host.packages
+
+
+@matrix
 def test_nvidias_packages_stay_when_ubuntu_is_ahead(stock):
     host = stock("ubuntu").host
     add_nvidias_source(host, 500)

@@ -5,11 +5,10 @@
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING
+import os
+from collections.abc import Callable
 
-if TYPE_CHECKING:
-    from .host import Host
+from .observations import Answer
 
 # Both give a tenth. With less, jobs that use every core would starve the command.
 NICE = ("nice", "-n", "10")
@@ -18,14 +17,11 @@ WEIGHTS = ("--property=CPUWeight=10", "--property=IOWeight=10")
 SCOPE = ("systemd-run", "--quiet", "--no-ask-password", "--collect", "--scope", "--slice=-.slice", *WEIGHTS)
 
 
-def background_launcher(host: Host) -> tuple[str, ...]:
+def background_launcher(ask: Callable[[tuple[str, ...]], Answer]) -> tuple[str, ...]:
     """Return the words that precede such a command, which must have no $, because systemd would expand that.
 
     The command keeps off the CPUs that bcd's own slice may not use.
     """
-    cpus = re.search(r"(?m)^Cpus_allowed_list:\s*(\S+)", host.read("/proc/self/status") or "")
-    if cpus is None:
-        return NICE
-    scope = (*SCOPE, "taskset", "--cpu-list", cpus[1])
-    has_systemd = host.ask((*scope, "true")).rc == 0
+    scope = (*SCOPE, "taskset", "--cpu-list", ",".join(map(str, sorted(os.sched_getaffinity(0)))))
+    has_systemd = ask((*scope, "true")).rc == 0
     return (*scope, *NICE) if has_systemd else NICE

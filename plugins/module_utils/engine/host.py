@@ -275,7 +275,7 @@ class Host:
             if in_background:
                 from .background import background_launcher
 
-                launcher = background_launcher(self)
+                launcher = background_launcher(self.ask)
             run = partial(run_program, path, argv, timeout, stdin, environment, launcher)
             with suppress(FileNotFoundError):
                 return proxy.without_logins(run_when_unlocked(self, run, argv, timeout), variables)

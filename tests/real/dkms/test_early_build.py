@@ -204,5 +204,5 @@ def test_a_kernel_that_fails_in_the_outage_leaves_the_host_in_service_on_the_old
 
     server.before_build("")
     server.run(re.search(r"after a fix, run `(.*?)`", printed)[1])
-    assert server.play("patch", bcd_patch_again=True)[0] == 0
+    assert server.play("reboot", bcd_reboot_request=server.new, bcd_reboot_again=True)[0] == 0
     server.assert_serves(server.new, NEW)

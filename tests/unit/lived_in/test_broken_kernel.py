@@ -42,7 +42,7 @@ def assert_serves_on_old_kernel(host):
 def test_the_servers_return_and_the_run_fails(host, site):
     break_kernel(host)
     programs = set(host.pids)
-    assert "If the kernel fails" in site.run("patch", dry_run=True).printed
+    assert "If a new kernel fails" in site.run("patch", dry_run=True).printed
 
     run = site.run("patch")
 
@@ -71,6 +71,27 @@ def test_the_host_counts_as_patched_once_the_kernel_is_excluded_and_boots_the_ne
     host.apt.offer(kernel_packages(NEXT_KERNEL))
     assert_done(site.run("patch", **exclusion(failure)))
     assert host.kernels.running == NEXT_KERNEL
+
+
+@pytest.mark.slow
+@docker
+@pytest.mark.parametrize("given", [{}, {"unattended": True}, {"request": "2027-01"}], ids=str)
+def test_the_advice_to_try_the_kernel_again_works(host, admin, site, given):
+    """tests/real/dkms runs the printed command itself."""
+    break_kernel(host)
+    site.clock.sleep(MONTH)
+    request, again = site.run("patch", **given).advice
+    host.kernels.failing_builds.clear()
+    host.kernels.diverted.clear()
+    host.files[f"/boot/vmlinuz-{NEW_KERNEL}"] = host.files.pop(f"/boot/bad-{NEW_KERNEL}")
+    host.kernels.follow_packages()
+    host.ask(("update-grub",))
+
+    assert_done(site.run("reboot", **request, **again))
+
+    assert host.kernels.running == NEW_KERNEL
+    assert site.run("patch", **given).stats["not_patched"] == {}
+    assert admin.module("host_status")["patch"]["patched_at"]
 
 
 @pytest.mark.slow

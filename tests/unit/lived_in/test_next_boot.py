@@ -164,6 +164,7 @@ def test_a_playbook_refuses_before_the_drain_and_finishes_after_the_repair(host,
 @pytest.mark.slow
 @on("slurm")
 def test_a_patch_that_breaks_the_boot_stops_and_one_that_repairs_it_runs(host, site):
+    del host.programs["update-grub"]  # so bcd cannot make the running kernel the default
     tasks = site.task_file("patch.yml", lambda: lose_initramfs(host))
     assert "has no initramfs" in site.run("reboot", request="a", patch_tasks=tasks).summary
     assert host.kernels.running == RELEASE
@@ -176,15 +177,16 @@ def test_a_patch_that_breaks_the_boot_stops_and_one_that_repairs_it_runs(host, s
 @pytest.mark.slow
 @pytest.mark.parametrize("damage", [lose_initramfs, lambda host: before_the_menu(host, lose_initramfs)])
 @on("slurm")
-def test_a_failed_patch_says_how_to_repair_its_kernel(host, site, damage):
+def test_tasks_that_fail_even_without_their_broken_kernel_fail_the_host(host, site, damage):
     def fail_patch(name, perform):
         result = perform()
         return {"failed": True, "msg": "non-zero return code"} if name == "patch.yml" else result
 
-    tasks = site.task_file("patch.yml", lambda: damage(host))
+    tasks = site.task_file("patch.yml", lambda: NEW_KERNEL in host.kernels.installed or damage(host))
     summary = site.run("reboot", request="a", patch_tasks=tasks, hook=fail_patch).summary
     assert "Your patch tasks failed" in summary
-    assert "Free space in /boot" in summary
+    assert "the running one is the default again" in summary
+    assert host.kernels.default == RELEASE
 
 
 @pytest.mark.slow
@@ -232,16 +234,12 @@ def test_the_table_names_the_hosts_that_must_not_reboot(host, admin):
 
 
 @on("slurm")
-def test_a_patch_that_hides_a_failed_kernel_is_not_verified(host, site):
-    boots = host.boots
+def test_a_patch_that_hides_a_failed_kernel_fails_on_the_running_one(host, site):
     tasks = site.task_file("patch.yml", lambda: before_the_menu(host, lose_initramfs))
-    assert "did not reach the boot menu" in site.run("reboot", request="a", patch_tasks=tasks).stats["failed"][NAME]
-    assert host.boots == boots
-
-    host.put(INITRAMFS, "image")
-    site.task_file("patch.yml", lambda: host.ask(("update-grub",)))
-    assert_done(site.run("reboot", request="a", patch_tasks=tasks))
-    assert host.kernels.running == NEW_KERNEL
+    failure = site.run("reboot", request="a", patch_tasks=tasks).stats["failed"][NAME]
+    assert f"Kernel {NEW_KERNEL} has no initramfs. The host has passed" in failure
+    assert host.kernels.running == host.kernels.default == RELEASE
+    assert host.faults() == []
 
 
 def install_zfs(host, release):

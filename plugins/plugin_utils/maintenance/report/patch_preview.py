@@ -38,7 +38,8 @@ from .lines import (
 )
 
 UNDO = "A skipped host loses it again."
-KEEPS_KERNEL = "make the running one the default again."
+IF_KERNEL_FAILS = "If a new kernel fails"
+KEEPS_KERNEL = "make the running one the default again, and go on."
 
 
 def scope_lines(facts: Facts, scope: Scope) -> list[Line]:
@@ -52,7 +53,7 @@ def scope_lines(facts: Facts, scope: Scope) -> list[Line]:
         lines.append(("Update the system", f"every package that is not {spared}."))
     if lines and facts.boot.has_debs and facts.nvidia.driver.library:
         lines.append((IN_SERVICE, f"if the update needs it, {EARLY_BUILD}"))
-    return lines
+    return [*lines, (IF_KERNEL_FAILS, KEEPS_KERNEL)]
 
 
 def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> list[Line]:
@@ -68,7 +69,7 @@ def update_lines(occupancy: Occupancy, request: Request, updates: Updates) -> li
         ("Update", describe_changes(occupancy.facts.running_versions, updates)),
         (IN_SERVICE, f"remove any old kernels, and install kernel {early}. {UNDO}" if early else ""),
         (IN_SERVICE, EARLY_BUILD if builds_early else ""),
-        ("If the kernel fails", KEEPS_KERNEL if has_new_kernel and not early else ""),
+        (IF_KERNEL_FAILS, KEEPS_KERNEL if (has_new_kernel and not early) or request.tasks else ""),
         (PACKAGES, _list_packages(updates["changes"]) if shows_all else ""),
         ("Then run", occupancy.options.patch.patch_tasks),
         (LEFT_OUT, describe_left_out(intended(left_out), most)),

@@ -16,6 +16,7 @@ from ..remote.stops import Stop
 from .context import Context
 
 UNFINISHED = "The broken kernel keeps the package manager from finishing the update."
+SET_ASIDE = "Its new kernel is broken, so the running one is the default again."
 
 
 def install_despite_kernel(context: Context, install: Callable[[Context], list[LeftOut]]) -> list[LeftOut]:
@@ -32,7 +33,7 @@ def install_despite_kernel(context: Context, install: Callable[[Context], list[L
         return install(context)
     except Stop as stop:
         if stop.blocker.code != UPDATE_FAILED or context.host.keep_running_kernel().get("cannot_configure", True):
-            raise
+            raise Stop(stop.blocker.with_outage(SET_ASIDE)) from None
     return [LeftOut(cause=CONFLICT, packages=[], message=UNFINISHED)]
 
 
@@ -72,8 +73,7 @@ def describe_failure(context: Context, release: str) -> Blocker:
     )
     if not broken.retry:
         return failure
-    again = context.options.variable("again")
     return failure.with_fix(
-        f"To try it again after a fix, run `{' && '.join(broken.retry)}` as root on the host, and repeat this run "
-        f"with the extra variable {again}=true."
+        f"To try it again after a fix, run `{' && '.join(broken.retry)}` as root on the host. Then run reboot, "
+        f"limited to that host, with the extra variables bcd_reboot_request={release} and bcd_reboot_again=true."
     )

@@ -84,8 +84,8 @@ from ....units.k8s_join.swap.probe import kubelet_allows_swap
 from ....units.k8s_join.swap.sources import parse_swaps
 from ....units.mig_layout.boot_service import SERVICE as MIG
 from ....units.nvidia_driver.probe import read_module_file
-from .boot_order import check_boot_order
 from ....units.nvidia_driver.support import read_ended_branch
+from .boot_order import check_boot_order
 from .dcgm import probe_dcgm
 from .driver_locks import probe_driver_locks
 from .gpu_requests import probe_cut_off, probe_gpu_requests

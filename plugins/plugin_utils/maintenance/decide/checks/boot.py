@@ -29,9 +29,8 @@ from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 OWN_MACHINE = "Ansible cannot reboot its own machine."
-FIXED_IN_KERNEL = (
-    *("KernelNotConfigured", "KernelMissing", "InitramfsMissing"),
-    *("ModuleMissing", "ModuleMismatch", OTHER_MODULE_MISSING),
+NEEDS_KERNEL = re.compile(  # a command that fails, or does nothing, once its kernel is removed or set aside
+    r"`(?:[^`]* && )?(?:sh )?(dkms |akmods |dpkg --configure|update-|dracut |kernel-install |grub|NVIDIA-Linux)"
 )
 
 
@@ -107,13 +106,8 @@ def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -
 
 def boot_causes(problems: Mapping[str, str]) -> str:
     """Return the problems of a kernel that is given up, without the fixes that need it installed and in the menu."""
-    causes = []
-    for reason, text in problems.items():
-        if reason in FIXED_IN_KERNEL:
-            causes += re.findall(r"(?:Kernel|The boot entry of kernel) \S+ .*?\.(?= |$)", text)
-        else:  # the key and Fabric Manager can be fixed without it, and the next build then signs the module
-            causes.append(re.sub(r", then `dkms [^`]*`", "", text))
-    return sentences(*causes)
+    text = re.sub(r", then `dkms [^`]*`", "", sentences(*problems.values()))  # the next build signs the module anyway
+    return " ".join(part for part in re.split(r"(?<=\.) (?=[A-Z])", text) if not NEEDS_KERNEL.search(part))
 
 
 def mig_would_not_return(situation: Situation) -> Reason | None:

@@ -50,7 +50,7 @@ unpack() {{
 }}
 
 # build SOURCE_TREE MODULE KERNEL, in a mount namespace of its own. Headers work only at their real paths.
-# Without an --installtree, DKMS would compress the modules.
+# The empty --installtree keeps newer versions of DKMS from compressing the modules.
 build() {{
     mount -t overlay -o ro,lowerdir={UNPACKED}/usr:/usr overlay /usr || exit 1
     mkdir -p {TREE} "{MODULES}/$2"
@@ -58,8 +58,16 @@ build() {{
     dkms build "$2" -k "$3" --kernelsourcedir "/lib/modules/$3/build" --sourcetree "$1" --dkmstree {TREE} \\
         --installtree {FOLDER} --directive POST_BUILD=
     mv {TREE}/"$2/$3"/*/module "{MODULES}/$2/$3"
-    touch "{MODULES}/$2/$3/Module.symvers"
-    echo "$sum" >"{MODULES}/$2/$3/digest"
+    cd "{MODULES}/$2/$3"
+    for file in *.ko.*; do
+        case $file in
+            *.gz) gunzip "$file" ;;
+            *.xz) unxz "$file" ;;
+            *.zst) unzstd --quiet --rm "$file" ;;
+        esac
+    done
+    touch Module.symvers
+    echo "$sum" >digest
 }}
 
 # fits SOURCES MODULE KERNEL

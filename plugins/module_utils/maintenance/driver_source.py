@@ -52,7 +52,7 @@ from ..units.nvidia_driver.successors import not_offered_again, versions_before_
 from ..units.nvidia_driver.target import branch_of
 from ..units.nvidia_driver.unit import UNIT as DRIVER
 from .downloads import discard_unless_mid_change, download, downloading_run, resume_downloads
-from .early_build.order import can_build_early, find_order
+from .early_build.order import can_build_early, causes_of_build, find_order
 from .temporary_source import raise_failure, temporary_source
 
 
@@ -234,11 +234,12 @@ def require_target(settings: Mapping[str, Any], host: Host, records: StateFiles)
         order = None
         if commands := outcome.extra_results.get("downloads"):
             manager = detect_manager(host, distribution(host))
-            need = require_space(host.ask, manager, outcome.extra_results["transaction"])
+            transaction = outcome.extra_results["transaction"]
+            need = require_space(host.ask, manager, transaction, builds_driver=bool(causes_of_build(host, transaction)))
             space = need._asdict() if need.folders else None
             download(host, owner, commands, f"driver {version}", driver=dict(settings), space=space)
             if builds_early:
-                order = find_order(host, outcome.extra_results["transaction"], archives=OWN_ARCHIVES)
+                order = find_order(host, transaction, archives=OWN_ARCHIVES)
     needs_new_kernel = bool(outcome.extra_results.get("new_kernel"))
     return Offer(version, needs_new_kernel=needs_new_kernel, builds_early=builds_early, early_build=order)
 

@@ -19,6 +19,7 @@ from tests.unit.lived_in.maintenance import assert_done
 from tests.unit.lived_in.pool import Pool
 from tests.unit.lived_in.system_update import NEW_KERNEL, publish_updates, use_prebuilt_modules
 from tests.unit.lived_in.test_early_kernel import CLOSED, MONTH, docker, slurm
+from tests.unit.lived_in.test_full_disk import Disk
 from tests.unit.lived_in.test_rollback_advice import exclusion
 from tests.unit.lived_in.workstation import Workstation
 from tests.unit.maintenance.support.clock import Killed
@@ -141,6 +142,23 @@ def test_a_host_that_cannot_build_early_builds_in_the_outage(host, site, obstacl
     assert_done(run)
     assert obstacle in run.printed.partition("the module is built in the outage")[2]
     assert files_of_build(host) == []
+
+
+@pytest.mark.slow
+@docker
+@pytest.mark.parametrize("playbook", ["patch", "rollout"])
+def test_a_host_without_room_for_any_build_fails_in_service(host, site, playbook):
+    Builder(host)
+    publish_updates(host)
+    disk = Disk(host, free=200)
+    disk.size = lambda _name: 1
+    programs = dict(host.pids)
+    given = {"section": {"nvidia-driver": {"branch": host.next_branch}}} if playbook == "rollout" else {}
+
+    assert "Free at least" in site.run(playbook, **given).summary
+    assert dict(host.pids) == programs
+    disk.free = 400
+    assert_done(site.run(playbook, **given))
 
 
 @pytest.mark.slow

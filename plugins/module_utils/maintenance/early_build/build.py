@@ -35,7 +35,7 @@ from .order import is_driver_module
 LOCK = "/run/bcd-hostconfig/build.lock"  # not the host's, for which holds and the agent would wait
 # The mount and every process end with bcd's own.
 CONFINED = ("setpriv", "--pdeathsig=KILL", "unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc")
-BUILD_BYTES = 1024 * MIB  # at the peak of one build
+BUILD_BYTES = 1024 * MIB  # three times what 550 takes, because newer drivers are larger
 # The exit statuses of DKMS
 CANNOT_COMPILE = (6, 10)  # a patch or make has failed
 EXCLUDED = (9, 77)  # by the module's BUILD_EXCLUSIVE settings

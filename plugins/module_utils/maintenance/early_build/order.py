@@ -34,22 +34,29 @@ def can_build_early(host: Host) -> bool:
     return any(map(is_driver_module, dkms_sources(host))) and not host.exists("/etc/dkms/no-autoinstall")
 
 
+def causes_of_build(host: Host, transaction: Transaction) -> list[str]:
+    """Return the incoming drivers and headers for which DKMS builds the module, or none for an untested layout."""
+    drivers = [package.name for package in transaction.incoming if DKMS.fullmatch(package.name)]
+    headers = [package.name for package in transaction.installed if HEADERS.fullmatch(package.name)]
+    leaves_dkms = not drivers and any(map(DKMS.fullmatch, transaction.outgoing))
+    if not (drivers or headers) or leaves_dkms or not can_build_early(host):
+        return []
+    return sorted({*drivers, *headers})
+
+
 def find_order(
     host: Host, transaction: Transaction, *, archives: tuple[str, ...] = (), removed_first: Iterable[Package] = ()
 ) -> BuildOrder | None:
     """Return None if nothing can be built early. `archives` are apt's options for another folder of downloads."""
-    incoming = {want.name: want for want in transaction.incoming_builds}
-    drivers = [name for name in incoming if DKMS.fullmatch(name)]
-    headers = [package.name for package in transaction.installed if HEADERS.fullmatch(package.name)]
-    leaves_dkms = not drivers and any(map(DKMS.fullmatch, transaction.outgoing))
-    if not (drivers or headers) or leaves_dkms or not can_build_early(host):
+    causes = causes_of_build(host, transaction)
+    if not causes:
         return None
-    needed = _with_dependencies(host, [*drivers, *headers], incoming)
+    needed = _with_dependencies(host, causes, {want.name: want for want in transaction.incoming_builds})
     builds = sizes.incoming_builds(host.ask, "apt", Transaction(tuple(Package(*want) for want in needed)))
     return BuildOrder(
         archives=_find_archives(host, needed, archives),
         size=sum(build.size for build in builds),
-        has_driver=bool(drivers),
+        has_driver=any(map(DKMS.fullmatch, causes)),
         leaving=[it.name.removeprefix("linux-headers-") for it in removed_first if HEADERS.fullmatch(it.name)],
     )
 

@@ -27,7 +27,7 @@ from ...system.packages.space import Need, require_space, require_space_again
 from ...system.packages.upgrade import Upgrade, require_finished_dnf, upgrade_for
 from ...system.packages.upgrade_resolver import Resolver, resolver_for
 from ...units.nvidia_driver.settings import AUTO
-from ..early_build.order import find_order
+from ..early_build.order import causes_of_build, find_order
 from . import early_kernel, reading, system
 from .boot_space import initramfs_size, require_boot_space
 from .branch import explain_driver, keep_branch
@@ -102,6 +102,7 @@ def _require_space(host: Host, observed: Packages, forecast: _Forecast, *, is_do
         forecast.transaction,
         removed_first=forecast.old_kernels.packages,
         initramfs=initramfs_size(host, observed, forecast.transaction.incoming),
+        builds_driver=bool(causes_of_build(host, forecast.transaction)),
         is_downloaded=is_downloaded,
         may_exclude=True,
     )

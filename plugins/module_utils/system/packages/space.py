@@ -24,6 +24,7 @@ USR = "/usr"
 VENDOR_FOLDERS = ("/opt", "/usr/local")  # a package with files in one of them has little elsewhere
 DATABASE = "/var/lib"
 DATABASE_BYTES = 8 * MIB  # for the package database, the logs and bcd's state files
+DRIVER_BUILD_BYTES = 300 * MIB  # a little less than DKMS takes for NVIDIA's 550, so that no host is refused in vain
 RPM_MARGIN = 1.05  # rpm refuses a transaction unless 5% more is available
 EXT4_OWN_RESERVE = 16 * MIB  # denied even to root, but at most 2% of the file system
 
@@ -70,6 +71,7 @@ def require_space(
     *,
     removed_first: Collection[Package] = (),
     initramfs: int = 0,
+    builds_driver: bool = False,
     is_downloaded: bool = False,
     may_exclude: bool = False,
 ) -> Need:
@@ -89,6 +91,8 @@ def require_space(
         folders = _estimate(ask, manager, transaction, incoming, removed_first)
         if initramfs and _device(ask, "/boot") == usr.device:  # a separate /boot has its own guard
             folders[USR] += initramfs
+        if builds_driver:
+            folders[DATABASE] += DRIVER_BUILD_BYTES
         need = Need(manager, folders, _largest(incoming) if may_exclude else "")
         if is_downloaded:
             shortage = _find_shortage(ask, need, Download())

@@ -79,5 +79,6 @@ def _export(path: str, finished: Pass | None, host: Host, real: Host) -> list[st
             warnings.append(f"The metrics lack earlier passes. {error.message}")
         except OSError as error:
             warnings.append(f"Cannot write {RECORD}: {error.strerror}{fix_hint(error)}. Later metrics lack this pass.")
+        # A real file, because a link would dangle for a node_exporter in a container.
         rootfs.publish(path, exposition(history, host).encode())
     return warnings

@@ -56,8 +56,8 @@ def test_the_driver_stays_and_can_be_changed_later(monkeypatch, packages):
 # The packages that each task installs. Those of ubuntu-drivers follow UbuntuDrivers/detect.py, for an archive whose
 # newest production branch is 595 and that has no signed modules.
 TASKS = {
-    "`ubuntu-drivers install`": ("nvidia-driver-595-open",),
-    "`ubuntu-drivers install --gpgpu`": ("nvidia-headless-595-server-open", "nvidia-utils-595-server"),
+    "`ubuntu-drivers install`, if it chooses 595": ("nvidia-driver-595-open",),
+    "The same with `--gpgpu`": ("nvidia-headless-595-server-open", "nvidia-utils-595-server"),
     "`nvidia-driver-580`": ("nvidia-driver-580",),
     "`cuda-drivers-580`": ("cuda-drivers-580",),
     "`nvidia-open-580`": ("nvidia-open-580",),

@@ -21,7 +21,7 @@ from tests.bench.cgroups import GROUPS, Groups
 from tests.bench.measure import (
     ROLE,
     Figure,
-    input_of_release,
+    files_of_release,
     install_release,
     long_step,
     medians,
@@ -211,7 +211,7 @@ def _fleet(tree_count, jobs, with_release=False, holds=()):
             prefix = ["sh", "-c", JOIN_GROUPS, "sh", " ".join(groups.member_files("controller"))]
             groups.reset_peak("controller")
             before = {group: groups.cpu(group) for group in GROUPS}
-            with input_of_release(trees if version == RELEASE else ()):
+            with files_of_release(trees if version == RELEASE else ()):
                 seconds = run_playbook(scratch, arguments, settings, is_warm_up, prefix)
             for tree in trees:
                 replay.check(tree)

@@ -22,6 +22,7 @@ from tests.compat.versions import RELEASES, extract_release
 TOLERANCE = 0.25  # on two virtual cores, the same ratio often differs by 0.2 between two runs
 PLAYBOOK = str(Path(sys.executable).with_name("ansible-playbook"))
 ROLE = "bettercompute.bcd.converge"
+REWRITTEN = ("var/lib/bcd-hostconfig/asked.json", "etc/nvidia-container-toolkit/bcd-cdi-watch.sh")
 
 
 class Figure(NamedTuple):
@@ -94,9 +95,9 @@ def install_release(folder, *more):
 
 
 @contextmanager
-def input_of_release(trees):
-    """Give the release an asked.json of its own on these hosts, because it drops the keys that it does not know."""
-    paths = [Path(tree, "var/lib/bcd-hostconfig/asked.json") for tree in trees]
+def files_of_release(trees):
+    """Give the release its own copies of REWRITTEN on these hosts, so that no run undoes the other version's."""
+    paths = [path for tree in trees for name in REWRITTEN if (path := Path(tree, name)).exists()]
     for path in paths:
         path.rename(path.with_suffix(".checkout"))
         if path.with_suffix(".release").exists():

@@ -19,7 +19,7 @@ from pathlib import Path
 from tests.bench.measure import (
     ROLE,
     Figure,
-    input_of_release,
+    files_of_release,
     install_release,
     medians,
     progress,
@@ -188,7 +188,7 @@ def _measure_inside(root, scratch, rounds):
         (scratch / "spec.json").write_text(json.dumps(spec))
         given = {**settings, **released} if variant == "released" else settings
         before = _loopback_bytes()
-        with input_of_release([scratch / "root"] if variant == "released" else ()):
+        with files_of_release([scratch / "root"] if variant == "released" else ()):
             seconds = run_playbook(scratch, {**short, **long}[case], given, is_warm_up or name in ("bind", "unbind"))
         if name == "bind":
             status = json.loads((scratch / "bcd-status/host.json").read_bytes())

@@ -22,7 +22,7 @@ from tests.bench.cgroups import Groups
 from tests.bench.fleet import JOIN_GROUPS, TRIVIAL_MODULE
 from tests.bench.measure import (
     Figure,
-    input_of_release,
+    files_of_release,
     install_release,
     long_step,
     medians,
@@ -138,7 +138,7 @@ def _against_release(run, scratch, empty):
     goal = COST_OF_1_3[RELEASES[-1]]
 
     def roll_out(name, version):
-        with input_of_release((scratch / "trees").iterdir() if name == "release" else ()):
+        with files_of_release((scratch / "trees").iterdir() if name == "release" else ()):
             return run(ROLLOUT, version, **settings[name])
 
     roll_out("release", OLD)  # the hosts cache its program

@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 from typing import NamedTuple
 
@@ -133,6 +132,8 @@ def exercise_devices(
     host: Host, devices: tuple[Device, ...], timeout: int, spared: Collection[str] = ()
 ) -> tuple[Device, ...]:
     """Test the devices without a status, all GPUs at once, and return all devices."""
+    from concurrent.futures import ThreadPoolExecutor  # not for doctor, which only lists the devices
+
     by_gpu = [list(group) for _gpu, group in groupby(devices, lambda device: device.gpu)]
     with ThreadPoolExecutor(len(by_gpu) or 1) as pool:
         tested = pool.map(lambda group: list(_exercise_in_turn(host, group, timeout, spared)), by_gpu)

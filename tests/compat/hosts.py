@@ -18,7 +18,8 @@ from pathlib import Path
 GPU0, GPU1 = "GPU-00000000-0000-4000-8000-000000000000", "GPU-00000001-0000-4000-8000-000000000001"
 # The simulator's files, volatile files and bcd's state files. A later version may rewrite its state files.
 NOT_CONFIGURATION = re.compile(
-    r"/(\.sim|proc|dev|tmp|root|home|var/log|var/tmp|(etc|run|var/lib)/sim|(run|var/cache|var/lib)/bcd-hostconfig)$"
+    r"/(\.sim|proc|dev|tmp|root|home|var/log|var/tmp|(etc|run|var/lib)/sim|(run|var/cache|var/lib)/bcd-hostconfig"
+    r"|run/systemd/systemd-units-load)$"
 )
 # These have bcd's own code or name its release, so a later release may replace them.
 NAMES_RELEASE = {"/etc/systemd/system/bcd-holds.service", "/etc/nvidia-container-toolkit/bcd-cdi-watch.sh"}
@@ -36,6 +37,8 @@ def read_files(tree):
         inside = folder.removeprefix(str(tree))
         folders[:] = [name for name in folders if not NOT_CONFIGURATION.match(f"{inside}/{name}")]
         for name in (*names, *folders):
+            if NOT_CONFIGURATION.match(f"{inside}/{name}"):
+                continue
             path = Path(folder, name)
             if path.is_symlink():
                 files[f"{inside}/{name}"] = f"-> {path.readlink()}"

@@ -12,6 +12,7 @@ from ....system.systemd.model import SYSTEMD_RUN_DIR
 from .state import FAILURE, CheckResult
 
 # It loads the unit files as a boot does, and starts nothing. Its other messages may quote a unit's secrets.
+# It touches /run/systemd/systemd-units-load, by which mount tells whether to advise a daemon-reload.
 CYCLES_QUERY = (
     "sh",
     "-c",

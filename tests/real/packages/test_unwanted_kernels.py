@@ -118,7 +118,9 @@ def test_the_way_on_from_a_kernel_for_which_the_driver_does_not_build(site, name
     usable = kernel_of(name, 11 if name == "rocky" else 0)  # Rocky still offers the kernels in between
 
     for month in (12, 13):  # the second has a driver, but no kernel
-        assert_patched(patch_in(site, month, **exclusion(failure)))
+        run = patch_in(site, month, **exclusion(failure))
+        assert not run.has_failed, run.summary
+        assert run.stats["not_patched"] == {}
         assert host.release == usable
         assert host.machine.loaded == driver_of("580", month)
         assert not converge(site, units(host))["changed"]

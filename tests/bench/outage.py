@@ -30,7 +30,7 @@ WantedBy=multi-user.target
 LAST_KERNEL_HOOK = f'#!/bin/sh\necho "$(date +%s.%N) installed $1" >>{CALLS}\n'
 # bcd pauses it as it does a server with a GPU. The watch that follows its start is not part of the figure.
 VARIABLES = {"bcd_maintenance_pause_services": ["server"], "bcd_maintenance_stable_time": 0}
-WITHOUT_CUDA = {"bcd_maintenance_verify_gpus": False}  # the real library would find no GPU
+WITHOUT_CUDA = {"bcd_maintenance_verify_gpus": False}  # the simulated GPU cannot compute
 NEW_BRANCH = "550"
 NEW_DRIVER = {"bcd_converge_units": {"nvidia-driver": {"branch": NEW_BRANCH, "open": False}}}
 INDEX = "debian/dists/trixie/main/binary-amd64/Packages.xz"
@@ -93,7 +93,7 @@ def add_service(server):
 
 
 def variables_for(row):
-    return {**VARIABLES, **(WITHOUT_CUDA if row.driver == "old" else {}), **(NEW_DRIVER if row.is_rollout else {})}
+    return {**VARIABLES, **(WITHOUT_CUDA if row.driver else {}), **(NEW_DRIVER if row.is_rollout else {})}
 
 
 def _maintain_server(scratch, row, playbook, collections, is_checkout):

@@ -375,6 +375,7 @@ ansible_facts:
             - The C(release) of the kernel that boots next, or null if the boot loader does not reveal it.
             - C(problems) maps the reason of each known problem of that boot to a message with the fix.
             - C(menu_problems) has those that generating the boot menu again would cause.
+            - With either, C(without_kernel) repeats them without the fixes that need that kernel installed.
             - C(warnings) is present if Fabric Manager does not match the driver. That stops no rollout.
           returned: O(availability) is true
           type: dict

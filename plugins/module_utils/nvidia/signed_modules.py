@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from ..engine.host import Host
 from ..engine.state_files import StateFiles
@@ -20,6 +21,9 @@ from ..errors import StepFailed
 from ..system.distribution import distribution
 from ..system.kernel.secure_boot import certificate_trust, kernel_keys, read_certificate, signature_requirement
 from .driver import MODULE_NAMES, module_file_names
+
+if TYPE_CHECKING:
+    from .next_boot.problems import Problem
 
 DKMS_CONFIG = "/etc/dkms/framework.conf"
 DKMS_SETTING = r"""(?m)^[ \t]*(?:export +)?(mok_certificate|sign_tool|sign_file|POST_BUILD)=["']?([^\s"']+)"""
@@ -46,13 +50,18 @@ def signature_attempt(signer: str, version: str) -> str:
 
 def signature_problem(host: Host, release: str) -> str:
     """Return why that kernel rejects its NVIDIA module, and the steps to fix it. Return "" if that is not certain."""
+    rejection = find_rejection(host, release)
+    return rejection.message if rejection else ""
+
+
+def find_rejection(host: Host, release: str) -> Problem | None:
+    """Return `signature_problem` as a problem of the next boot."""
     try:
         requirement = signature_requirement(host)
         module = _read_module(host, release) if requirement else {}
-        rejection = _rejection(host, release, module) if module else ""
+        return _rejection(host, release, module, f"{requirement}, so the kernel rejects") if module else None
     except StepFailed:
-        return ""
-    return f"{requirement}, so the kernel rejects {rejection}" if rejection else ""
+        return None
 
 
 def _read_module(host: Host, release: str) -> dict[str, str]:
@@ -64,26 +73,29 @@ def _read_module(host: Host, release: str) -> dict[str, str]:
     return {}
 
 
-def _rejection(host: Host, release: str, module: dict[str, str]) -> str:
-    from .signing_steps import enrollment_steps, signing_steps  # most hosts enforce nothing
+def _rejection(host: Host, release: str, module: dict[str, str], rejects: str) -> Problem | None:
+    from .next_boot.problems import problem  # most hosts enforce nothing
+    from .signing_steps import enrollment_steps, signing_steps
 
     path = module.get("filename", "nvidia")
     signer = module.get("signer", "")
     version = module.get("version", "")
     if not (signer or module.get("sig_id") or _has_signature(host, path)):  # a kmod without OpenSSL prints no signer
-        return f"the unsigned module {path}. {signing_steps(host, release, version)}"
-    untrusted = f"{path}, whose key {signer!r} is not enrolled."
+        return problem(f"{rejects} the unsigned module {path}.", signing_steps(host, release, version))
+    untrusted = f"{rejects} {path}, whose key {signer!r} is not enrolled."
     certificate = _find_certificate(host, signer, module.get("sig_key", ""))
     if certificate:
         trust = certificate_trust(host, certificate)
         if trust not in ("trusted", "unknown"):
-            return f"{untrusted} {enrollment_steps(host, certificate, trust)}"
+            return problem(untrusted, enrollment_steps(host, certificate, trust))
     elif signer.endswith(GENERATED_SIGNERS) and is_unlisted(host, signer):
-        return f"{untrusted} Its certificate is gone. {signing_steps(host, release, version)}"
+        return problem(untrusted, "Its certificate is gone.", signing_steps(host, release, version))
     if StateFiles(host).history(NVIDIA_DRIVER).tried.get(signature_attempt(signer, version)):
         steps = enrollment_steps(host, "CERTIFICATE.der", "untrusted")
-        return f"{untrusted} Return to the loaded driver's version, or get the certificate from the signer. {steps}"
-    return ""
+        return problem(
+            untrusted, "Return to the loaded driver's version, or get the certificate from the signer.", steps
+        )
+    return None
 
 
 def _has_signature(host: Host, path: str) -> bool:

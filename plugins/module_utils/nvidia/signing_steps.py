@@ -17,6 +17,7 @@ from ..system.kernel.secure_boot import (
     Trust,
     signature_requirement,
 )
+from .next_boot.problems import Problem
 
 DKMS_TREE = "/var/lib/dkms"
 INSTALLERS = {"debian": "apt-get install", "suse": "zypper install"}
@@ -59,7 +60,7 @@ def new_key_steps(host: Host, certificate: str, key: str) -> str:
     )
 
 
-def signing_steps(host: Host, release: str, version: str) -> str:
+def signing_steps(host: Host, release: str, version: str) -> str | Problem:
     """Return the steps to replace a kernel's module with a signed one."""
     names = (name for name in host.names(DKMS_TREE) if name.startswith("nvidia"))
     name = next((name for name in names if host.exists(f"{DKMS_TREE}/{name}/{version}")), "")
@@ -70,7 +71,8 @@ def signing_steps(host: Host, release: str, version: str) -> str:
         f"dkms remove {name}/{version} -k {release}",
         f"dkms install {name}/{version} -k {release}",
     ]
-    return f"To have DKMS sign it, run {_listed(commands)} as root. The next run names the key for mokutil --import."
+    steps = "To have DKMS sign it, run {} as root. The next run names the key for mokutil --import."
+    return Problem(steps.format(_listed(commands)), steps.format(_listed(commands[:1])))  # a new build is signed anyway
 
 
 def _install_command(host: Host, package: str) -> str:

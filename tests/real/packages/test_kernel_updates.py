@@ -178,7 +178,7 @@ def test_a_kernel_that_came_before_its_precompiled_kmod_is_said_to_wait(stock):
     administer(host, "dnf -y install nvidia-driver-cuda")
     host.update_system()
 
-    [advice] = describe_module(host, f"{NEXT_KERNEL}.x86_64", "", NEW).values()
+    advice = describe_module(host, f"{NEXT_KERNEL}.x86_64", "", NEW)["ModuleMissing"].message
 
     assert f"Kernel {NEXT_KERNEL} waits for NVIDIA" in advice
     assert f"grubby --set-default /boot/vmlinuz-{host.release}" in advice

@@ -105,7 +105,11 @@ def test_healthy_hosts(case):
 )
 @pytest.mark.parametrize("is_quick", [True, False])
 def test_broken_hosts(changes, reason, is_quick):
-    assert list(check_next_boot(updated_host(changes), is_quick).problems) == [reason]
+    boot = check_next_boot(updated_host(changes), is_quick)
+    assert list(boot.problems) == [reason]
+    problem = boot.found[reason]
+    assert problem.without_kernel.startswith(problem.message.partition(". ")[0])
+    assert "`" not in problem.without_kernel  # each of these commands needs the kernel
 
 
 @pytest.mark.parametrize("changes", [{}, ENTRY_FILES, UNKNOWN_LOADER])

@@ -55,7 +55,7 @@ def _require_clean(host: machine.Host) -> None:
 def _boot_problems(host: machine.Host) -> list[str]:
     """Return what is already wrong with the next boot, because nothing will report it later."""
     with suppress(BcdError):
-        return list(dict(check_next_boot(host).problems).values())
+        return list(check_next_boot(host).problems.values())
     return []
 
 

@@ -22,33 +22,39 @@ from ..driver import library_version
 from ..packages.kernel_lock import read_packages
 from ..packages.waiting_kernel import UPDATE_BOTH, describe_adding_driver, describe_lagging_kmod
 from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
+from .problems import Problem, needs_kernel, problem
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
+ONCE_FIXED = "Once that is fixed, run"
 
 
-def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -> dict[BootProblem, str]:
+def describe_kernel(host: Host, entry: Entry, release: str, unconfigured: str) -> dict[BootProblem, Problem]:
     """Describe a kernel that lacks a part. Configuring its package also builds the initramfs and the menu."""
     if unconfigured:
-        problem = f"Kernel {release} is only partly installed: the package {unconfigured} is not configured."
-        fix = MAKE_ROOM
-        if failed_build_log(host, release, library_version(host) or ""):
-            fix = "Its NVIDIA module did not build. Once that is fixed, run"
-        elif failed := [source for source in dkms_sources(host) if failed_dkms_log(host, release, source)]:
-            fix = f"DKMS did not build {', '.join(failed)}. Once that is fixed, run"
-        return {"KernelNotConfigured": f"{problem} {fix} `dpkg --configure -a`."}
+        return {"KernelNotConfigured": _describe_unconfigured(host, release, unconfigured)}
     if lacks_image(host, entry):
         commands = _menu_commands(host, entry, release) or [f"kernel-install remove {release}"]
-        problem = f"Kernel {release} has no image in /boot."
-        return {"KernelMissing": f"{problem} To remove its entry, run {_quoted(commands)}."}
+        fix = _run(commands, "To remove its entry, run")
+        return {"KernelMissing": problem(f"Kernel {release} has no image in /boot.", fix)}
 
     commands = _menu_commands(host, entry, release)
     if commands and any(map(host.size, installed_initramfs(host, release))):
-        return {"InitramfsMissing": f"The boot entry of kernel {release} lacks its initramfs. Run {_quoted(commands)}."}
+        return {"InitramfsMissing": problem(f"The boot entry of kernel {release} lacks its initramfs.", _run(commands))}
     if host.which("update-initramfs"):
         commands.insert(0, f"update-initramfs -c -k {release}")
     elif not entry.root:  # otherwise kernel-install calls dracut
         commands.insert(0, f"dracut --force --kver {release}")
-    return {"InitramfsMissing": f"Kernel {release} has no initramfs. {MAKE_ROOM} {_quoted(commands)}."}
+    return {"InitramfsMissing": problem(f"Kernel {release} has no initramfs.", _run(commands, MAKE_ROOM))}
+
+
+def _describe_unconfigured(host: Host, release: str, package: str) -> Problem:
+    cause = f"Kernel {release} is only partly installed: the package {package} is not configured."
+    configure = ["dpkg --configure -a"]
+    if failed_build_log(host, release, library_version(host) or ""):
+        return problem(cause, "Its NVIDIA module did not build.", _run(configure, ONCE_FIXED))
+    if failed := [source for source in dkms_sources(host) if failed_dkms_log(host, release, source)]:
+        return problem(cause, f"DKMS did not build {', '.join(failed)}.", _run(configure, ONCE_FIXED))
+    return problem(cause, _run(configure, MAKE_ROOM))
 
 
 def _menu_commands(host: Host, entry: Entry, release: str) -> list[str]:
@@ -67,16 +73,16 @@ def _menu_commands(host: Host, entry: Entry, release: str) -> list[str]:
     return [f"{'grub2' if host.which('grub2-mkconfig') else 'grub'}-mkconfig -o {menu}"]
 
 
-def describe_module(host: Host, release: str, version: str, library: str) -> dict[BootProblem, str]:
+def describe_module(host: Host, release: str, version: str, library: str) -> dict[BootProblem, Problem]:
     """Describe a module of another version than the libraries, or without a `version` a missing one."""
     fix = _module_fix(host, release, library)
     if version:
-        problem = f"Kernel {release} has the NVIDIA module {version}, but the libraries are {library}."
-        return {"ModuleMismatch": f"{problem} {fix}"}
-    return {"ModuleMissing": f"Kernel {release} has no NVIDIA module. {fix}"}
+        cause = f"Kernel {release} has the NVIDIA module {version}, but the libraries are {library}."
+        return {"ModuleMismatch": problem(cause, fix)}
+    return {"ModuleMissing": problem(f"Kernel {release} has no NVIDIA module.", fix)}
 
 
-def _module_fix(host: Host, release: str, library: str) -> str:
+def _module_fix(host: Host, release: str, library: str) -> str | Problem:
     if not library:
         return "No driver is installed: converge nvidia-driver."
     if module := dkms_module(host, library):
@@ -88,15 +94,15 @@ def _module_fix(host: Host, release: str, library: str) -> str:
     if not has_headers(host, release):
         commands.insert(0, _install_headers(host, release))
     if log := failed_build_log(host, release, library):
-        return (
+        return problem(
             f"Its build failed: see {log}. If the kernel needs a newer driver than {library}, "
-            f"{_update_driver(host, library)}, or roll out a newer branch. Otherwise fix the cause and run "
-            f"{_quoted(commands)}."
+            f"{_update_driver(host, library)}, or roll out a newer branch.",
+            _run(commands, "Otherwise fix the cause and run"),
         )
-    return f"Run {_quoted(commands)}."
+    return _run(commands)
 
 
-def describe_other_fix(host: Host, release: str, source: str, log: str) -> str:
+def describe_other_fix(host: Host, release: str, source: str, log: str) -> str | Problem:
     """Return how to get another vendor's module. DKMS has its `source` and the `log` of a failure, or they are ""."""
     if not source:
         return "Install the vendor's package for that kernel, or build the module for it."
@@ -104,11 +110,9 @@ def describe_other_fix(host: Host, release: str, source: str, log: str) -> str:
     if not has_headers(host, release):
         commands.insert(0, _install_headers(host, release))
     if log:
-        return (
-            f"The build failed: see {log}. Install a version that supports this kernel, or fix the cause and run "
-            f"{_quoted(commands)}."
-        )
-    return f"Run {_quoted(commands)}."
+        failure = f"The build failed: see {log}. Install a version that supports this kernel."
+        return problem(failure, _run(commands, "Or fix the cause and run"))
+    return _run(commands)
 
 
 def _install_headers(host: Host, release: str) -> str:
@@ -119,21 +123,21 @@ def _install_headers(host: Host, release: str) -> str:
     return f"dnf install 'kernel-devel-uname-r = {release}'"
 
 
-def _prebuilt_fix(host: Host, release: str, library: str) -> str:
+def _prebuilt_fix(host: Host, release: str, library: str) -> str | Problem:
     if host.which("nvidia-uninstall"):
-        return f"Run `sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}`."
+        return _run([f"sh NVIDIA-Linux-*-{library}.run --kernel-module-only --kernel-name={release}"])
     if host.which("dnf") and (lag := _describe_lagging_kmod(host, release)):
         return lag
     return f"It may need a newer driver than {library}. To install its module, {_update_driver(host, library)}."
 
 
-def _describe_lagging_kmod(host: Host, release: str) -> str:
+def _describe_lagging_kmod(host: Host, release: str) -> Problem | None:
     lag = deferred(lambda: describe_lagging_kmod(read_packages(host), host.ask))
     running = running_release(host)
     if not (is_known(lag) and lag) or release == running:
-        return ""
+        return None
     commands = [f"grubby --set-default /boot/vmlinuz-{running}"]
-    return f"{lag} {advise_without_kernel(release, commands, has_debs=False)}"
+    return problem(lag, needs_kernel(advise_without_kernel(release, commands, has_debs=False)))
 
 
 def _update_driver(host: Host, library: str) -> str:
@@ -146,5 +150,5 @@ def _update_driver(host: Host, library: str) -> str:
     return UPDATE_BOTH
 
 
-def _quoted(commands: list[str]) -> str:
-    return f"`{' && '.join(commands)}`"
+def _run(commands: list[str], lead: str = "Run") -> Problem:
+    return needs_kernel(f"{lead} `{' && '.join(commands)}`.")

@@ -9,7 +9,7 @@ Every pass asks, so the code for the driver and for the advice is imported only 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ...engine.codes import OTHER_MODULE_MISSING, BootProblem
 from ...engine.host import Host
@@ -22,6 +22,9 @@ from ...system.kernel import modules
 from ...system.kernel.modules import running_release
 from ..lxc import is_lxc_guest
 
+if TYPE_CHECKING:
+    from .problems import Problem
+
 LOADED = "/proc/driver/nvidia/version"
 DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
 DRIVER_MODULES = ("nvidia", "nvidia_uvm", "nvidia_modeset", "nvidia_drm", "nvidia_peermem", "nvidia_vgpu_vfio")
@@ -33,9 +36,14 @@ class NextBoot(NamedTuple):
     """The kernel of a boot entry, or None if it is unknown, and each problem with its fix, in the order to fix them."""
 
     release: str | None = None
-    problems: Mapping[BootProblem, str] = {}
+    found: Mapping[BootProblem, Problem] = {}
     has_module: bool | None = None  # None if that is unknown, or the host needs no NVIDIA module
     is_driver_loaded: bool = True
+
+    @property
+    def problems(self) -> dict[BootProblem, str]:
+        """Each problem's message."""
+        return {reason: problem.message for reason, problem in self.found.items()}
 
     @property
     def message(self) -> str:
@@ -85,13 +93,13 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
         return _check_unknown_kernel(host)
     running = running_release(host)
     package = "" if is_quick and release == running else unconfigured_package(host, release)
-    problems: dict[BootProblem, str] = {}
+    problems: dict[BootProblem, Problem] = {}
     if package or lacks_image(host, entry) or lacks_initramfs(host, entry, release, running):
         from .advice import describe_kernel
 
         problems = describe_kernel(host, entry, release, package)
     has_module = None
-    of_driver: dict[BootProblem, str] = {}
+    of_driver: dict[BootProblem, Problem] = {}
     if needs_module(host):
         from .module import check_driver
 
@@ -101,7 +109,7 @@ def check_entry(host: Host, entry: Entry, is_quick: bool = False) -> NextBoot:
     return NextBoot(release, {**problems, **of_driver}, has_module, is_driver_loaded=host.exists(LOADED))
 
 
-def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[BootProblem, str]:
+def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[BootProblem, Problem]:
     """Look in a kernel for the loaded modules of other vendors, and for the modules that the units load at boot."""
     ignored = (*DRIVER_MODULES, *BUILT_ON_DRIVER) if lacks_driver else DRIVER_MODULES
     loaded = _find_missing_loaded(host, release, ignored)
@@ -113,9 +121,10 @@ def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[B
     if not (loaded or declared):
         return {}
     from .other_modules import describe_declared, describe_loaded
+    from .problems import problem
 
     texts = [*describe_loaded(host, release, loaded), *describe_declared(host, release, declared)]
-    return {OTHER_MODULE_MISSING: " ".join(texts)} if texts else {}
+    return {OTHER_MODULE_MISSING: problem(*texts)} if texts else {}
 
 
 def _find_missing_loaded(host: Host, release: str, ignored: Collection[str]) -> dict[str, list[str]]:
@@ -137,7 +146,7 @@ def _check_unknown_kernel(host: Host) -> NextBoot:
     from ..driver import library_version
     from .module import check_companions
 
-    return NextBoot(problems=check_companions(host, library_version(host)))
+    return NextBoot(found=check_companions(host, library_version(host)))
 
 
 def needs_module(host: Host) -> bool:

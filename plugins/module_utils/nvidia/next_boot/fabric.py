@@ -21,9 +21,10 @@ from ...system.systemd.probe import has_unit
 from ..fabric import read_board
 from ..packages.companion_builds import is_offered
 from ..packages.companions import FABRIC, GLOBS
+from .problems import Problem, problem
 
 
-def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, str]:
+def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, Problem]:
     """Return a problem if the versions differ, and neither the boot nor the pass after it can change that."""
     if not (has_unit(host, FABRIC_MANAGER_SERVICE) and distribution(host).is_known and read_board(host).is_switched):
         return {}
@@ -38,8 +39,8 @@ def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, str]:
     obstacle = _missing_build(host, packages, library) or _left_to_site(host, packages, library)
     if not obstacle:
         return {}
-    problem = f"Fabric Manager {installed[0].version} cannot start with the installed driver {library}"
-    return {"FabricManagerMismatch": f"{problem}, so CUDA would fail. {obstacle}"}
+    cause = f"Fabric Manager {installed[0].version} cannot start with the installed driver {library}"
+    return {"FabricManagerMismatch": problem(f"{cause}, so CUDA would fail.", obstacle)}
 
 
 def _missing_build(host: Host, packages: Packages, library: str) -> str:

@@ -5,20 +5,25 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from ...engine.codes import BootProblem
 from ...engine.host import Host
 from ...system.kernel.modules import running_release
 from ..driver import MODULE_NAMES, VERSION_FILE, library_version, module_file_names
 
+if TYPE_CHECKING:
+    from .problems import Problem
 
-def check_driver(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
+
+def check_driver(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, Problem]]:
     """Return whether the kernel has the module, or None if modinfo does not work, and the driver's problems."""
     library = library_version(host) or ""
     has_module, problems = _check_module(host, release, library, is_quick)
     return has_module, problems or check_companions(host, library)
 
 
-def check_companions(host: Host, library: str | None) -> dict[BootProblem, str]:
+def check_companions(host: Host, library: str | None) -> dict[BootProblem, Problem]:
     """Return the problems that the installed driver will have with any kernel."""
     loaded = (host.read(VERSION_FILE) or "").split()
     if not (library and loaded) or library in loaded:
@@ -28,7 +33,9 @@ def check_companions(host: Host, library: str | None) -> dict[BootProblem, str]:
     return check_fabric_manager(host, library)
 
 
-def _check_module(host: Host, release: str, library: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, str]]:
+def _check_module(
+    host: Host, release: str, library: str, is_quick: bool
+) -> tuple[bool | None, dict[BootProblem, Problem]]:
     if is_quick and (path := _loaded_file(host, release, library)):
         return True, _check_signature(host, release) if _is_newer_than_boot(host, path) else {}
     from .builders import is_built_at_boot, is_installed_by_dkms  # not for a host that boots what it runs
@@ -48,10 +55,10 @@ def _check_module(host: Host, release: str, library: str, is_quick: bool) -> tup
     return has_module, describe_module(host, release, version, library)
 
 
-def _check_signature(host: Host, release: str) -> dict[BootProblem, str]:
-    from ..signed_modules import signature_problem
+def _check_signature(host: Host, release: str) -> dict[BootProblem, Problem]:
+    from ..signed_modules import find_rejection
 
-    problem = signature_problem(host, release)
+    problem = find_rejection(host, release)
     return {"ModuleNotTrusted": problem} if problem else {}
 
 

@@ -17,14 +17,15 @@ from .advice import describe_other_fix
 from .builders import AKMODS_CACHE, DKMS, dkms_sources, failed_dkms_log, has_headers
 from .declared_modules import DeclaredModule
 from .module_packages import advise_package
+from .problems import Problem, problem
 
 # A part of a module's path, and the vendor's service that builds the module when it starts.
 BUILT_BY_SERVICE = {"/beegfs_autobuild/": "beegfs-client.service", "/misc/vbox": "vboxdrv.service"}
 
 
-def describe_loaded(host: Host, release: str, absent: Mapping[str, Sequence[str]]) -> list[str]:
+def describe_loaded(host: Host, release: str, absent: Mapping[str, Sequence[str]]) -> list[str | Problem]:
     """Return the problems with their fixes. `absent` has each such module with the modules that use it."""
-    by_fix: dict[str, list[str]] = {}
+    by_fix: dict[str | Problem, list[str]] = {}
     for name, users in sorted(absent.items()):
         source = _dkms_owner(host, name)
         log = failed_dkms_log(host, release, source)
@@ -33,19 +34,20 @@ def describe_loaded(host: Host, release: str, absent: Mapping[str, Sequence[str]
     if not by_fix:
         return []
     texts = [
-        f"Kernel {release} lacks the loaded module(s) {join_first(names, 5)}. {fix}" for fix, names in by_fix.items()
+        problem(f"Kernel {release} lacks the loaded module(s) {join_first(names, 5)}.", fix)
+        for fix, names in by_fix.items()
     ]
     return [*texts, "If the host does not need a module, uninstall it."]
 
 
-def describe_declared(host: Host, release: str, absent: Sequence[DeclaredModule]) -> list[str]:
+def describe_declared(host: Host, release: str, absent: Sequence[DeclaredModule]) -> list[str | Problem]:
     """Return the problems with their fixes."""
-    groups: dict[tuple[str, str], list[str]] = {}
+    groups: dict[tuple[str, str | Problem], list[str]] = {}
     for declared in absent:
         if fix := _advise_on_declared(host, release, declared.module):
             groups.setdefault((declared.unit, fix), []).append(declared.name)
-    texts = [
-        f"Kernel {release} lacks the module(s) {join_first(names, 5)}, which {unit} loads at boot. {fix}"
+    texts: list[str | Problem] = [
+        problem(f"Kernel {release} lacks the module(s) {join_first(names, 5)}, which {unit} loads at boot.", fix)
         for (unit, fix), names in groups.items()
     ]
     if any(unit == KERNEL_MODULES for unit, _fix in groups):
@@ -53,7 +55,7 @@ def describe_declared(host: Host, release: str, absent: Sequence[DeclaredModule]
     return texts
 
 
-def _advise_on_declared(host: Host, release: str, module: str) -> str:
+def _advise_on_declared(host: Host, release: str, module: str) -> str | Problem:
     """Return how to get a module for the kernel, or "" if the boot builds it."""
     path = module_path(host, running_release(host), module)
     source = _dkms_owner(host, module)

@@ -16,11 +16,10 @@ from ...units.fabric_manager.mismatch import mismatch_warnings
 def next_boot_facts(host: Host) -> dict[str, Any]:
     """Return the next kernel's `release`, its `problems`, and the `menu_problems` that a new menu would bring."""
     boot = check_next_boot(host)
-    facts: dict[str, Any] = {
-        "release": boot.release,
-        "problems": dict(boot.problems),
-        "menu_problems": dict(check_new_menu(host).problems),
-    }
+    menu = check_new_menu(host)
+    facts: dict[str, Any] = {"release": boot.release, "problems": boot.problems, "menu_problems": menu.problems}
+    if found := menu.found or boot.found:
+        facts["without_kernel"] = " ".join(problem.without_kernel for problem in found.values())
     if warnings := mismatch_warnings(host):
         facts["warnings"] = list(warnings)
     return facts

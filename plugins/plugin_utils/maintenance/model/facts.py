@@ -149,6 +149,7 @@ class NextBoot(Fact):
     problems: Mapping[str, str] = field(default_factory=dict)
     menu_problems: Mapping[str, str] = field(default_factory=dict)
     release: str | None = None
+    without_kernel: str = ""  # the messages, without the fixes that need that kernel
 
 
 @dataclass(frozen=True)

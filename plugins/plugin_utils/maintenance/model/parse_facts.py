@@ -155,5 +155,6 @@ def _next_boot(values: Result) -> NextBoot:
         return boot
     kernel = values.get("next_kernel") or {}
     if kernel.get("nvidia_module") is False:
-        return NextBoot({"ModuleMissing": f"Kernel {kernel['release']} has no NVIDIA module. Install or build it."})
+        cause = f"Kernel {kernel['release']} has no NVIDIA module."
+        return NextBoot({"ModuleMissing": f"{cause} Install or build it."}, without_kernel=cause)
     return NextBoot()

@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 from ....module_utils.system.maintenance.updates import CONFLICT, LeftOut, advise_exclusion
 from ....module_utils.system.packages.model import version_key
-from ..decide.checks.boot import boot_causes, describe_boot
+from ..decide.checks.boot import describe_boot
 from ..model.blocker import UPDATE_FAILED, Blocker, Effect
 from ..model.facts import Facts
 from ..remote.stops import Stop
@@ -48,7 +48,7 @@ def give_up_broken_kernel(context: Context, facts: Facts, cause: str = "") -> bo
     if not result["release"]:
         return False
     context.host.say(f"Kernel {result['release']} is broken, so the host keeps kernel {facts.boot.kernel}")
-    context.broken_kernel.cause = cause or boot_causes(problems)
+    context.broken_kernel.cause = cause or boot.without_kernel
     context.broken_kernel.retry = result["retry"]
     return True
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from ....module_utils.engine.codes import OTHER_MODULE_MISSING
 from ....module_utils.formats.text import join_words
 from ....module_utils.system.maintenance.updates import advise_exclusion
-from ..decide.checks.boot import boot_causes, describe_boot
+from ..decide.checks.boot import describe_boot
 from ..decide.situation import Moment
 from ..decide.work.patch import early_kernel
 from ..model.blocker import UPDATE_FAILED, Blocker, Effect
@@ -77,8 +77,8 @@ def record_failure(context: Context, release: str) -> None:
 
 def _require_working_boot(context: Context, release: str) -> None:
     """A failed build does not fail dnf or zypper. If the site has patch tasks, those may build what is missing."""
-    facts = context.probe(health=True)
-    problems = facts.boot.next.menu_problems or facts.boot.next.problems
+    boot = context.probe(health=True).boot.next
+    problems = boot.menu_problems or boot.problems
     if not describe_boot("", problems, context.options):
         return
     if context.work.reboot.request.tasks:
@@ -86,7 +86,7 @@ def _require_working_boot(context: Context, release: str) -> None:
         context.early.release = ""
         return
     lacks_module = not problems.keys().isdisjoint(("ModuleMissing", OTHER_MODULE_MISSING))
-    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, boot_causes(problems), ADD_MODULE if lacks_module else "")
+    blocker = Blocker("NextBootBroken", Effect.STOP_POOL, boot.without_kernel, ADD_MODULE if lacks_module else "")
     raise Stop(_undo_failure(context, release, blocker))
 
 

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from .....module_utils.engine.codes import DRIVER_PROBLEMS, OTHER_MODULE_MISSING
@@ -29,9 +28,6 @@ from ..situation import Situation
 from ..work.plans import may_repair_boot
 
 OWN_MACHINE = "Ansible cannot reboot its own machine."
-NEEDS_KERNEL = re.compile(  # a command that fails, or does nothing, once its kernel is removed or set aside
-    r"`(?:[^`]* && )?(?:sh )?(dkms |akmods |dpkg --configure|update-|dracut |kernel-install |grub|NVIDIA-Linux)"
-)
 
 
 def next_boot_is_broken(situation: Situation) -> Reason | None:
@@ -102,12 +98,6 @@ def describe_boot(summary: str, problems: Mapping[str, str], options: Options) -
     override = options.variable("without_driver" if comes_up else "ignore_next_boot")
     cause = join_lines(f"{summary}, so the host is not rebooted.", *map(sentences, problems.values()))
     return Reason(cause, f"To reboot anyway, add the extra variable {override}=true.")
-
-
-def boot_causes(problems: Mapping[str, str]) -> str:
-    """Return the problems of a kernel that is given up, without the fixes that need it installed and in the menu."""
-    text = re.sub(r", then `dkms [^`]*`", "", sentences(*problems.values()))  # the next build signs the module anyway
-    return " ".join(part for part in re.split(r"(?<=\.) (?=[A-Z])", text) if not NEEDS_KERNEL.search(part))
 
 
 def mig_would_not_return(situation: Situation) -> Reason | None:

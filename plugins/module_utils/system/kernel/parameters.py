@@ -13,8 +13,6 @@ from ...engine.file_steps import HEADER
 from ...engine.host import Host
 from ...errors import NotKnownYet, Unreadable
 from ...formats.text import shorten
-from ..systemd.boot import starts_at_boot
-from ..systemd.probe import has_unit
 
 PROC_SYS = "/proc/sys"
 NAME = re.compile(r"[A-Za-z0-9_-]+(?:[./][A-Za-z0-9_-]+)+")
@@ -218,6 +216,8 @@ def find_overrides(host: Host, paths: Collection[str], managed_file: str) -> tup
 
 def _ufw_file(host: Host) -> str:
     """Return the file that ufw applies at boot once it has loaded its rules, or ""."""
+    from ..systemd.boot import starts_at_boot  # not for the controller, which only checks names
+
     is_on = _read_variable(host, "/etc/ufw/ufw.conf", "ENABLED") in ("yes", "YES")
     if not (is_on and starts_at_boot(host, "ufw.service")):
         return ""
@@ -226,6 +226,9 @@ def _ufw_file(host: Host) -> str:
 
 def _starts_apport(host: Host) -> bool:
     """Only the init script of older releases honours /etc/default/apport."""
+    from ..systemd.boot import starts_at_boot
+    from ..systemd.probe import has_unit
+
     if not host.exists(APPORT):
         return False
     if has_unit(host, "apport.service"):

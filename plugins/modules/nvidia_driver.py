@@ -180,8 +180,7 @@ notes:
   - With Secure Boot, a driver is refused if it has no signed module for a newer installed kernel that has one. So is a
     DKMS build without an enrolled key while a driver is loaded.
   - If the driver came from another apt source than O(repository), C(/etc/apt/preferences.d/bcd-nvidia-driver.pref)
-    keeps the added source from upgrading it. apt tells sources apart by host name, so if both are on one mirror, only
-    bcd updates the driver.
+    keeps the added source from upgrading it.
   - From NVIDIA's Ubuntu repository, branch 590 and later are installed without an X server.
   - Without O(packager), a host changes its packager only if another one alone offers the requested driver, and warns.
     Leaving NVIDIA's packages that way requires O(version). In any change of packager, the old one's firmware is

@@ -274,7 +274,11 @@ def test_a_stock_b200_gets_nvlsm_in_the_first_run_and_the_rest_from_ubuntu(host,
 
 
 @on(matrix=["ubuntu"])
-def test_the_source_for_nvlsm_does_not_replace_ubuntus_driver(host, manager, vendor):
+@pytest.mark.parametrize("servers", ["two", "one"])
+def test_the_source_for_nvlsm_does_not_replace_ubuntus_driver(host, manager, vendor, monkeypatch, servers):
+    if servers == "one":  # as with a site's mirror: apt takes all files for one server
+        found = source.driver_repository(None)._replace(url="file:///repositories/nvidia/")
+        monkeypatch.setattr(source, "driver_repository", lambda _distribution: found)
     make_b200(host)
     administer(host, "apt-get update")
     administer(host, "apt-get -y install nvidia-headless-580-open nvidia-utils-580 nvidia-compute-utils-580")

@@ -10,9 +10,11 @@ installs exact versions, so the pin is never in the way of a driver change, and 
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import NamedTuple
 
 from ...engine.file_steps import HEADER, ensure_absent, ensure_file
 from ...engine.host import Host
+from ...engine.observations import File
 from ...engine.plan import PlanBuilder
 from ...engine.unit_names import NVIDIA_DRIVER
 from ...nvidia.packages.names import DEBIAN, NVIDIA, NVIDIAS_REVISION, UBUNTU_DESKTOP
@@ -20,12 +22,10 @@ from ...system.distribution import distribution
 from ...system.packages.model import upstream
 from ...system.packages.probe import probe_packages
 from ...system.packages.sources import indexed_offers
-from .archive_pin import Pin
 from .successors import DRIVER_GLOBS
 from .target import branch_of
 
-# apt takes the first pin that matches. This one comes before and below that of `archive_pin`, which matches both
-# packagers' builds if they are on one server.
+# apt takes the first pin that matches. This one comes before and below that of `archive_pin`.
 PATH = "/etc/apt/preferences.d/bcd-driver-packager.pref"
 PRIORITY = 50
 # Without Fabric Manager and the other companions, which Ubuntu's desktop series gets from NVIDIA.
@@ -38,19 +38,29 @@ NVIDIAS_RELEASE = "release l=NVIDIA CUDA"
 ONLY_NVIDIAS = "nvidia-driver-cuda"  # on Debian
 
 
+class Pin(NamedTuple):
+    """The pin's file, and the text that it should have: "" for no file, and None to leave it alone."""
+
+    file: File | None = None
+    text: str | None = None
+
+
 def probe_packager_pin(host: Host, packagers: Collection[str], version: str | None) -> Pin:
     """Read the pin for the named `packagers` and their driver. `version` is None after a predicted installation."""
     file = host.file(PATH)
-    stanzas = []
-    if UBUNTU_DESKTOP in packagers:
-        stanzas = [_stanza(SHARED_ON_UBUNTU, f"version /{NVIDIAS_REVISION}/")]
-    elif NVIDIA in packagers and distribution(host).is_ubuntu:
-        stanzas = [_stanza(SHARED_ON_UBUNTU, f"version /{UBUNTUS_REVISION}/")]
-    elif DEBIAN in packagers:
-        if version is None:
-            return Pin(file)
-        stanzas = _debians_stanzas(host, version)
+    if DEBIAN in packagers and version is None:
+        return Pin(file)
+    stanzas = stanzas_against_others(host, packagers, version or "")
     return Pin(file, HEADER + "\n".join(stanzas) if stanzas else "")
+
+
+def stanzas_against_others(host: Host, packagers: Collection[str], version: str) -> list[str]:
+    """Return the pins that keep another packager's builds from replacing these packagers' driver."""
+    if UBUNTU_DESKTOP in packagers:
+        return [_stanza(SHARED_ON_UBUNTU, f"version /{NVIDIAS_REVISION}/")]
+    if NVIDIA in packagers and distribution(host).is_ubuntu:
+        return [_stanza(SHARED_ON_UBUNTU, f"version /{UBUNTUS_REVISION}/")]
+    return _debians_stanzas(host, version) if DEBIAN in packagers else []
 
 
 def _debians_stanzas(host: Host, version: str) -> list[str]:

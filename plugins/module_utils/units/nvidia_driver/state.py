@@ -15,13 +15,13 @@ from ...nvidia.packages.retired_branch import BranchCheck
 from ...nvidia.packages.waiting_kernel import LastCheck
 from ...system.packages.model import Package, Packages
 from ...system.packages.sources import SourceState
-from .archive_pin import Pin
 from .auto import AutoBranch
 from .choice import Installation
 from .companions import Companions
 from .foreign import Foreign
 from .headers import Kernels
 from .needrestart import Needrestart
+from .packager_pin import Pin
 from .persistence import Persistence
 from .reload import DriverUsage
 from .settings import Settings

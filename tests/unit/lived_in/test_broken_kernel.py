@@ -23,6 +23,7 @@ from tests.unit.lived_in.system_update import (
 from tests.unit.lived_in.test_early_kernel import MONTH, crash_before, docker, slurm
 from tests.unit.lived_in.test_rollback_advice import exclusion
 from tests.unit.lived_in.workstation import Workstation
+from tests.unit.maintenance.support.fleet import FAILURE
 
 
 def break_kernel(host, driver=True):
@@ -92,6 +93,31 @@ def test_the_advice_to_try_the_kernel_again_works(host, admin, site, given):
     assert host.kernels.running == NEW_KERNEL
     assert site.run("patch", **given).stats["not_patched"] == {}
     assert admin.module("host_status")["patch"]["patched_at"]
+
+
+@pytest.mark.slow
+@docker
+def test_the_advice_names_a_new_request_if_its_first_one_is_used_up(host, site):
+    break_kernel(host)
+    request, again = site.run("patch").advice
+    site.run("reboot", **request, **again)
+    host.kernels.diverted.clear()
+    host.files[f"/boot/vmlinuz-{NEW_KERNEL}"] = host.files.pop(f"/boot/bad-{NEW_KERNEL}")
+    host.ask(("update-grub",))
+    site.clock.sleep(3600)
+
+    assert f"bcd_reboot_request={NEW_KERNEL}-2 " in site.run("patch", again=True, request="2027-01").summary
+
+
+@docker
+def test_the_next_run_brings_the_servers_back_after_a_reboot_that_did_not_happen(host, site):
+    break_kernel(host)
+    site.run("patch", hook=lambda operation, perform: FAILURE if operation == "reboot" else perform())
+    assert host.faults()
+
+    assert site.run("patch").has_failed
+
+    assert_serves_on_old_kernel(host)
 
 
 @pytest.mark.slow

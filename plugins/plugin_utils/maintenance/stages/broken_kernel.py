@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain, count
 
 from ....module_utils.system.maintenance.updates import CONFLICT, LeftOut, advise_exclusion
 from ....module_utils.system.packages.model import version_key
@@ -73,7 +74,9 @@ def describe_failure(context: Context, release: str) -> Blocker:
     )
     if not broken.retry:
         return failure
+    names = chain([release], (f"{release}-{number}" for number in count(2)))
+    request = next(name for name in names if name not in context.start.stored.patch.requests.finished)
     return failure.with_fix(
         f"To try it again after a fix, run `{' && '.join(broken.retry)}` as root on the host. Then run reboot, "
-        f"limited to that host, with the extra variables bcd_reboot_request={release} and bcd_reboot_again=true."
+        f"limited to that host, with the extra variables bcd_reboot_request={request} and bcd_reboot_again=true."
     )

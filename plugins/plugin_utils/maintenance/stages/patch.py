@@ -81,7 +81,7 @@ def patch_host(context: Context, facts: Facts, install: Callable[[Context], list
     broken = given_up_kernel(facts)
     record = record.with_uninstallable_kernel(broken)
     if broken:  # to its pool, the host has gone back from these versions
-        installed = to_boot = Versions(kernel=broken, driver=installed["driver"])
+        to_boot = Versions(kernel=broken, driver=installed["driver"])
         record = record._replace(canary=record.canary._replace(abandoned_kernel=broken))
     attempt = record.attempt._replace(phase=PATCHED, boot_id=facts.boot.id, causes=_causes_to_remove(context, facts))
     # The site's tasks may change more than packages, so a timer repeats them once before it trusts the digest.
@@ -97,7 +97,7 @@ def patch_host(context: Context, facts: Facts, install: Callable[[Context], list
         )
         record = record._replace(attempt=attempt, last=last)
     host.save_patch(record)
-    if not context.options.gives_up_patch:
+    if not (context.options.gives_up_patch or broken):  # the pool stops either way, and its servers must return
         hold_reboot(context, installed)
     return record
 

@@ -53,6 +53,10 @@ unpack() {{
 # The empty --installtree keeps newer versions of DKMS from compressing the modules.
 build() {{
     mount -t overlay -o ro,lowerdir={UNPACKED}/usr:/usr overlay /usr || exit 1
+    case $(readlink -f "/lib/modules/$3/build") in
+        /usr/*) ;; # which is read-only here: older versions of DKMS clean the kernel's tree
+        *) echo "The headers of kernel $3 are outside /usr." >&2 && exit 1 ;;
+    esac
     mkdir -p {TREE} "{MODULES}/$2"
     sum=$(digest "$1/${{2%/*}}-${{2#*/}}" "$3")
     dkms build "$2" -k "$3" --kernelsourcedir "/lib/modules/$3/build" --sourcetree "$1" --dkmstree {TREE} \\

@@ -129,8 +129,9 @@
   hosts: all
   gather_facts: false
   vars:
-    # Driver 595 comes with CUDA 13.2, but NVIDIA supports Ubuntu 26.04 only from 13.3.
-    cuda_toolkit: cuda-toolkit-{{ '13-3' if ansible_facts.distribution_version == '26.04' else '13-2' }}
+    # Driver 580 comes with CUDA 13.0. NVIDIA supports Debian 13 and Ubuntu 26.04 only later.
+    cuda_versions: {"13": 13-2, "26": 13-3}
+    cuda_toolkit: cuda-toolkit-{{ cuda_versions[ansible_facts.distribution_major_version] | default('13-0') }}
   tasks:
     - name: Skip a host that is in service, and end a preview
       when: workloads | length > 0 or ansible_check_mode

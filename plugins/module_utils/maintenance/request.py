@@ -8,7 +8,7 @@ A host's maintenance takes a dozen requests, and most of them need little code. 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
@@ -29,7 +29,7 @@ from ..errors import BadUpdate, BcdError, DiskFull, MirrorOutage, StepFailed
 from ..system.maintenance import kept_drain, patch_record, patch_watch, pool_notes, unverified
 
 if TYPE_CHECKING:
-    from ..system.maintenance.updates import BuildOrder
+    from ..system.maintenance.updates import BuildOrder, Change
 
 Fields = Mapping[str, Any]
 
@@ -391,16 +391,20 @@ def keep_running_kernel(_host: Host) -> Fields:
         return running_kernel.keep_running_kernel(opened)
 
 
-def install_updates(host: Host, scope: Fields) -> Fields:
+def install_updates(host: Host, scope: Fields, begun: Sequence[Change] = ()) -> Fields:
     from ..system.maintenance import last_update
     from ..system.maintenance.updates import Scope
+    from ..units.nvidia_driver.support import read_ended_branch
     from .update import patch
 
     wanted = Scope(**scope)
     with open_host(check_mode=False, what="patch") as (opened, records):
-        result = patch.install_updates(opened, records, wanted)
+        result = patch.install_updates(opened, records, wanted, begun)
         if result["changed"] and wanted.updates_system:
-            last_update.save_changes(opened, result["updates"], patch_record.read_record(host).last.before)
+            updates = result["updates"].copy()
+            ended = read_ended_branch(opened)  # the status has that for as long as it is true
+            updates["warnings"] = [warning for warning in updates["warnings"] if warning != ended]
+            last_update.save_changes(opened, updates, patch_record.read_record(host).last.before)
     return result
 
 

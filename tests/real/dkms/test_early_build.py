@@ -168,6 +168,17 @@ def test_a_module_for_other_headers_or_sources_is_not_installed(server, edited):
     server.assert_serves(server.old, NEW)
 
 
+def test_headers_outside_usr_are_left_to_the_outage(server):
+    link = f"/lib/modules/{server.old}/build"
+    server.run(f"cp -a $(readlink -f {link}) /opt/headers && ln -sfn /opt/headers {link}")
+
+    status, printed = server.play("rollout")
+
+    assert status == 0
+    assert "are outside /usr" in printed
+    assert server.events() == ["stop", server.old]
+
+
 @pytest.mark.parametrize("victim", ["bcd", "host"])
 def test_after_a_kill_during_the_build_the_next_run_finishes(server, victim):
     server.before_build(f"[ $1 != {server.new} ] || {{ rm /etc/before-build; touch /run/building; sleep 600; }}")
@@ -199,6 +210,7 @@ def test_a_kernel_that_fails_in_the_outage_leaves_the_host_in_service_on_the_old
     status, printed = server.play("patch")
     assert status != 0
     assert MISSING_HEADER in printed
+    assert int(re.search(r"Updated \(1\): .*? (\d+) other packages", printed)[1]) >= 60
     assert server.output("apt-get -s dist-upgrade | grep -c ^Inst || true") == "0"
     server.assert_serves(server.old, NEW)
 

@@ -132,8 +132,11 @@ def install_kernel(host: Host, records: StateFiles, scope: Scope) -> None:
         early_kernel.install(host, installation, _removals([package for package in old if package not in left]))
 
 
-def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, Any]:
-    """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed."""
+def install_updates(host: Host, records: StateFiles, scope: Scope, begun: Sequence[Change] = ()) -> dict[str, Any]:
+    """Return `changed`, a sentence on the `update`, and the `updates`. Raises StepFailed.
+
+    They include the early kernel, and those of the `begun` changes that a failed try has made.
+    """
     if scope.updates_system:
         require_package_manager(host)
     before = system.take_snapshot(host)
@@ -156,10 +159,17 @@ def install_updates(host: Host, records: StateFiles, scope: Scope) -> dict[str, 
     _add_repairs(updates, before.by_architecture)
     if stuck := [f"{package.name} {package.version}" for package in old.packages if package in builds]:
         updates["warnings"].append(f"Cannot remove {', '.join(stuck)}. Remove them manually to free /boot.")
-    if early is None:
+    earlier = early.changes if early else _made_before(begun, before.by_architecture, updates["changes"])
+    if not earlier:
         return system.result_of(host, before, updates)
-    updates["changes"] = sorted([*early.changes, *updates["changes"]], key=lambda it: (not it["new"], it["name"]))
+    updates["changes"] = sorted([*earlier, *updates["changes"]], key=lambda it: (not it["new"], it["name"]))
     return {**system.result_of(host, before, updates), "changed": True}
+
+
+def _made_before(begun: Sequence[Change], installed: Mapping[str, Package], later: Sequence[Change]) -> list[Change]:
+    versions = {name: package.version for name, package in installed.items()}
+    listed = {change["name"] for change in later}
+    return [it for it in begun if it["name"] not in listed and versions.get(it["name"], "") == it["new"]]
 
 
 def _installed_builds(host: Host, manager: str) -> list[Package]:

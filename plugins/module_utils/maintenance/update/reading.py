@@ -42,7 +42,7 @@ NVML_PACKAGES = re.compile(
     r"|xorg-x11-drv-nvidia.*-cuda-libs|nvidia-x11-drv.*-libs"  # RPM Fusion's and ELRepo's
 )
 INTENDED_MESSAGES = {
-    SITE: "Kept back by your own lock, pin or exclusion.",
+    SITE: "Kept back by a lock, pin or exclusion.",
     UNIT_LOCK: "Kept back by a unit's lock.",
     PHASING: "Kept back until a phased update reaches the host.",
 }

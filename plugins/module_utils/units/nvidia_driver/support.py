@@ -125,7 +125,10 @@ def _advise_moving(host: Host, version: str, gpus: Collection[PciGpu], month: st
         packages = probe_packages(host, package_globs(host), NVIDIA_DRIVER)
         if foreign := foreign_driver(host, packages, version, None):
             return f"{foreign.origin} {foreign.replacing}"
-    return f"To move on, set branch to {choices} on {NVIDIA_DRIVER}, without version, and run rollout."
+    return (
+        f"To move on, set branch to {choices} on {NVIDIA_DRIVER}, without version, and run rollout. "
+        "If the host's sources lack that branch, set repository too."
+    )
 
 
 def may_improve(branch: int, last: int) -> bool:

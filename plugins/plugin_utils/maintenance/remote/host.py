@@ -298,10 +298,12 @@ class RemoteHost(Journal):
         stop_if(reason_of(result), "UpdateFailed")
         return result
 
-    def install_updates(self, scope: Scope) -> Updates:
-        """Install an update from the index of the last reading. Print and return the result."""
+    def install_updates(self, scope: Scope, *, is_second_try: bool) -> Updates:
+        """Install an update from the index of the last reading. Print and return the result of both tries."""
+        last = self.recall(READING) if is_second_try else None
+        begun = last["updates"]["changes"] if last else []
         self.say(f"Updating the {scope.subject}")
-        result = self._send_leased("install_updates", scope=scope._asdict())
+        result = self._send_leased("install_updates", scope=scope._asdict(), begun=begun)
         stop_if(reason_of(result), "UpdateFailed")
         self.say(result["update"])
         for warning in result["updates"]["warnings"]:

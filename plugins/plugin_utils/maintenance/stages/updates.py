@@ -60,7 +60,7 @@ def install_updates(context: Context) -> list[LeftOut]:
     request = context.work.reboot.request
     left_out: list[LeftOut] = []
     if request.has_update:
-        installed = host.install_updates(request.scope)
+        installed = host.install_updates(request.scope, is_second_try=bool(context.broken_kernel.cause))
         left_out = installed["left_out"]
         if request.scope.updates_system or installed["changes"]:
             context.installed.append(installed)

@@ -45,7 +45,8 @@ def publish(real, package):
 
 def problem(real):
     check = f"check._check_other_modules(open_machine(), {NEW!r}, lacks_driver=False)"
-    return evaluate(real, check).get("OtherModuleMissing", "")
+    message, _without_kernel = evaluate(real, check).get("OtherModuleMissing", ("", ""))
+    return message
 
 
 def unloadable(real, release):

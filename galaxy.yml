@@ -4,7 +4,7 @@
 ---
 namespace: bettercompute
 name: bcd
-version: 2.0.0
+version: 3.0.0
 readme: README.md
 authors:
   - bettercompute

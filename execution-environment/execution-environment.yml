@@ -23,10 +23,10 @@ dependencies:
     package_pip: ansible-runner>=2.4
   galaxy:
     collections:
-      - name: collections/bettercompute-bcd-2.0.0.tar.gz
+      - name: collections/bettercompute-bcd-3.0.0.tar.gz
         type: file
   # The Python requirements come from the collection's meta/execution-environment.yml.
   system: bindep.txt
 additional_build_files:
-  - src: ../.build/dist/bettercompute-bcd-2.0.0.tar.gz
+  - src: ../.build/dist/bettercompute-bcd-3.0.0.tar.gz
     dest: collections

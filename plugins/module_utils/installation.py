@@ -33,7 +33,7 @@ FABRIC_REPAIR_SERVICE = "bcd-fabric-manager.service"
 HOLDS_SERVICE = "bcd-holds.service"
 RESUME_SERVICE = "bcd-resume.service"
 
-VERSION = "2.0.0"  # as in galaxy.yml
+VERSION = "3.0.0"  # as in galaxy.yml
 PROTOCOL = 3  # the major release whose defaults this code has; the helper and its clients must agree on it
 SCRIPT_PROTOCOL = f"# protocol: {PROTOCOL}"  # a line of the launcher
 VERSION_MISMATCH_FIX = "run the playbook bettercompute.bcd.enroll as root, which installs the collection's bcd program"

@@ -130,7 +130,8 @@ def test_a_converged_host_gets_one_command(host):
     host.run("touch /run/finish")
     host.run(*playbook(host, "converge"), user="admin")
     host.write("/run/sshd.log", "")
-    assert host.run(*playbook(host, "converge"), user="admin").stderr == ""
+    quiet = "PYTHONWARNINGS=ignore:DSA is deprecated"  # ansible-core 2.22 imports it from cryptography 51
+    assert host.run("env", quiet, *playbook(host, "converge"), user="admin").stderr == ""
     assert host.read("/run/sshd.log").count("Starting session") == 1
 
 

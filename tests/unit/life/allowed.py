@@ -111,7 +111,7 @@ RESIDUE = {
     rf"/etc/kubernetes/|{STATE}/helper-intent.json|/etc/bcd/config.toml command_root": "Each site has its own keys.",
     r"/etc/slurm/slurm.conf TaskProlog=": "The site has added it for an earlier MIG layout.",
     r"package (linux-|nvidia-firmware-)": "Kernels and Ubuntu's firmware stay until apt's autoremove.",
-    rf"{STATE}/(agent.json|health.json|tried.json|events/|package-index)": "They record what has happened.",
+    rf"{STATE}/(agent.json|health.json|tried.json|events[/-]|package-index)": "They record what has happened.",
     rf"{STATE}/patch.json (finished|(system_)?patched_at|phase.idle)": "That patch is over.",
     rf"{STATE}/patch.json (installed_at|updated_at|reboots)\.": "They tell a patch from a plain reboot.",
     rf"{STATE}/patch.json (before|after|known|failed|sickness|is_ignored)\.": "Later runs judge a canary by these.",

@@ -256,7 +256,7 @@ class TestARunInWhichHostsFail:
 @pytest.mark.matrix
 def test_check_mode_lists_the_waves_of_each_pool_and_the_excluded_hosts(make: Maker) -> None:
     wide = {**POOL_B, "bcd_reboot_max_unavailable": "100%", "bcd_reboot_with_holds": True}
-    variables = {"a": POOL_A, "b": POOL_A, "c": POOL_A, "x": wide, "y": wide}
+    variables = {"a": POOL_A, "b": POOL_A, "c": {**POOL_A, "bcd_reboot_keep_holds": False}, "x": wide, "y": wide}
     hosts = make(variables, **dict.fromkeys(variables, ISOLATED))
     for name in "cy":
         hosts.host(name).write(HELD, SPEC)

@@ -12,27 +12,12 @@ from tests.compat.versions import CHECKOUT, RELEASES, Version, extract_release
 
 # The simulator caches compiled code here by its source text, so all versions share the folder.
 COMPILED = ".build/compiled"
-# Release 0.1.0 uses the internals of zipimport and json, which have changed since.
-FOR_PYTHON_3_15 = {
-    "core/code_id.py": ("entries.items() if ", "entries.items() if entry and "),
-    "core/json_text.py": ("object_pairs_hook = None", "object_pairs_hook = array_hook = None"),
-}
-
-
-def adapt_first_release(source):
-    for name, (old, new) in FOR_PYTHON_3_15.items():
-        path = source / "plugins/module_utils" / name
-        text = path.read_text("utf-8")
-        assert old in text
-        path.write_text(text.replace(old, new), "utf-8")
 
 
 @pytest.fixture(scope="session", params=newest_in_ci(RELEASES))
 def release(request, tmp_path_factory):
     scratch = tmp_path_factory.mktemp("release")
     source = extract_release(request.param, scratch / "source")
-    if request.param == RELEASES[0]:
-        adapt_first_release(source)
     (CHECKOUT / COMPILED).mkdir(parents=True, exist_ok=True)
     (source / ".build").mkdir()
     (source / COMPILED).symlink_to(CHECKOUT / COMPILED)

@@ -37,6 +37,11 @@ SINCE_1_7 = RELEASES[8:]
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 TIMEOUT = 1200
+# Release 0.1.0 uses the internals of zipimport and json, which have changed since.
+FOR_PYTHON_3_15 = {
+    "core/code_id.py": ("entries.items() if ", "entries.items() if entry and "),
+    "core/json_text.py": ("object_pairs_hook = None", "object_pairs_hook = array_hook = None"),
+}
 
 
 def extract_release(commit, folder, *paths):
@@ -49,7 +54,17 @@ def extract_release(commit, folder, *paths):
         pytest.skip(f"Cannot read release {commit} ({error}). In a shallow clone, run 'git fetch --unshallow'.")
     folder.mkdir()
     subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    if commit == RELEASES[0] and (folder / "plugins/module_utils/core").exists():
+        _adapt_first_release(folder)
     return folder
+
+
+def _adapt_first_release(source):
+    for name, (old, new) in FOR_PYTHON_3_15.items():
+        path = source / "plugins/module_utils" / name
+        text = path.read_text("utf-8")
+        assert old in text
+        path.write_text(text.replace(old, new), "utf-8")
 
 
 @dataclass

@@ -99,7 +99,7 @@ def assert_waits_for_reboot(host, outcome, kernel):
 )
 def test_the_example_converges_on_the_running_kernel(stock, name):
     host = stock(name)
-    version = NEWER if name == "ubuntu" else LATE_595
+    version = NEWER  # of 580, because 595 has under six months left
     assert_example_converges(host, units_of("gpus.yml"), version)
     assert host.kernels() == [host.release]
     host.update_system()

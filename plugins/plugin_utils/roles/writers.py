@@ -109,7 +109,7 @@ class Origins:
         if is_empty(name):
             raise empty_error(WRITER, name, "a name such as storage, or unset it")
         try:
-            check_name(str(name) if type(name) is not bool and isinstance(name, int) else name)
+            check_name(str(name) if isinstance(name, int) and not isinstance(name, bool) else name)
         except Refused as error:
             raise InvalidVariable(error.message) from None
         return str(name)

@@ -54,7 +54,7 @@ CONTROLLER_TESTS := $(addprefix tests/unit/,tenants/test_guards.py tenants/test_
   tenants/test_device_rules.py tenants/test_gpu_containers.py operations/passes/test_rollout_views.py \
   entry/uninstall/test_uninstalled_files.py maintenance/host/test_rollback_driver.py \
   units/container_toolkit/test_skip.py converge/node_spec/test_settling.py converge/test_policy_table.py \
-  converge/test_units_disabled.py)
+  converge/test_units_disabled.py nvidia/test_boot_order.py)
 # A simulated host cannot write bytecode next to the simulator's code, so it would recompile that code on every call.
 COMPILE_SIMULATOR := compileall -q -x /test_ tests/sim tests/gpu tests/cluster
 

@@ -23,7 +23,7 @@ from ..system.kernel.secure_boot import certificate_trust, kernel_keys, read_cer
 from .driver import MODULE_NAMES, module_file_names
 
 if TYPE_CHECKING:
-    from .next_boot.problems import Problem
+    from .boot_problems import Problem
 
 DKMS_CONFIG = "/etc/dkms/framework.conf"
 DKMS_SETTING = r"""(?m)^[ \t]*(?:export +)?(mok_certificate|sign_tool|sign_file|POST_BUILD)=["']?([^\s"']+)"""
@@ -74,7 +74,7 @@ def _read_module(host: Host, release: str) -> dict[str, str]:
 
 
 def _rejection(host: Host, release: str, module: dict[str, str], rejects: str) -> Problem | None:
-    from .next_boot.problems import problem  # most hosts enforce nothing
+    from .boot_problems import problem  # most hosts enforce nothing
     from .signing_steps import enrollment_steps, signing_steps
 
     path = module.get("filename", "nvidia")

@@ -17,7 +17,7 @@ from ..system.kernel.secure_boot import (
     Trust,
     signature_requirement,
 )
-from .next_boot.problems import Problem
+from .boot_problems import Problem
 
 DKMS_TREE = "/var/lib/dkms"
 INSTALLERS = {"debian": "apt-get install", "suse": "zypper install"}

@@ -18,11 +18,11 @@ from ...system.boot.menu import GRUB_MENUS, Entry, reads_entry_files
 from ...system.distribution import distribution
 from ...system.kernel.modules import running_release
 from ...system.maintenance.updates import advise_without_kernel
+from ..boot_problems import Problem, needs_kernel, problem
 from ..driver import library_version
 from ..packages.kernel_lock import read_packages
 from ..packages.waiting_kernel import UPDATE_BOTH, describe_adding_driver, describe_lagging_kmod
 from .builders import dkms_module, dkms_sources, failed_build_log, failed_dkms_log, has_headers, uses_akmods
-from .problems import Problem, needs_kernel, problem
 
 MAKE_ROOM = "Free space in /boot if it is full, then run"
 ONCE_FIXED = "Once that is fixed, run"

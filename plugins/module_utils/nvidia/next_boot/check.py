@@ -23,7 +23,7 @@ from ...system.kernel.modules import running_release
 from ..lxc import is_lxc_guest
 
 if TYPE_CHECKING:
-    from .problems import Problem
+    from ..boot_problems import Problem
 
 LOADED = "/proc/driver/nvidia/version"
 DRIVER_CONTAINER = "/run/nvidia/driver/usr"  # the GPU Operator's container builds the module after each boot
@@ -120,8 +120,8 @@ def _check_other_modules(host: Host, release: str, lacks_driver: bool) -> dict[B
         declared = find_missing(host, release, ignored=(*ignored, *loaded))
     if not (loaded or declared):
         return {}
+    from ..boot_problems import problem
     from .other_modules import describe_declared, describe_loaded
-    from .problems import problem
 
     texts = [*describe_loaded(host, release, loaded), *describe_declared(host, release, declared)]
     return {OTHER_MODULE_MISSING: problem(*texts)} if texts else {}

@@ -18,10 +18,10 @@ from ...system.packages.model import Packages
 from ...system.packages.transitional import without_transitional
 from ...system.systemd.boot import starts_at_boot
 from ...system.systemd.probe import has_unit
+from ..boot_problems import Problem, problem
 from ..fabric import read_board
 from ..packages.companion_builds import is_offered
 from ..packages.companions import FABRIC, GLOBS
-from .problems import Problem, problem
 
 
 def check_fabric_manager(host: Host, library: str) -> dict[BootProblem, Problem]:

@@ -13,7 +13,7 @@ from ...system.kernel.modules import running_release
 from ..driver import MODULE_NAMES, VERSION_FILE, library_version, module_file_names
 
 if TYPE_CHECKING:
-    from .problems import Problem
+    from ..boot_problems import Problem
 
 
 def check_driver(host: Host, release: str, is_quick: bool) -> tuple[bool | None, dict[BootProblem, Problem]]:

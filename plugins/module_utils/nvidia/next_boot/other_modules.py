@@ -13,11 +13,11 @@ from ...engine.unit_names import KERNEL_MODULES
 from ...formats.text import join_first
 from ...system.kernel.modules import has_module, kernel_name, module_path, running_release
 from ...system.systemd.boot import starts_at_boot
+from ..boot_problems import Problem, problem
 from .advice import describe_other_fix
 from .builders import AKMODS_CACHE, DKMS, dkms_sources, failed_dkms_log, has_headers
 from .declared_modules import DeclaredModule
 from .module_packages import advise_package
-from .problems import Problem, problem
 
 # A part of a module's path, and the vendor's service that builds the module when it starts.
 BUILT_BY_SERVICE = {"/beegfs_autobuild/": "beegfs-client.service", "/misc/vbox": "vboxdrv.service"}

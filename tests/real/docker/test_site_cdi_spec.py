@@ -46,7 +46,7 @@ def use_default_spec(host):
 
 def assert_works(host, name):
     host.run("sleep 2; while systemctl list-jobs | grep -q cdi; do sleep 0.2; done", timeout=120)
-    assert host.run("ls /etc/cdi | grep -v ^bcd-").stdout.split() == [name]
+    assert host.run("ls /etc/cdi | grep -v '^bcd[-.]'").stdout.split() == [name]
     assert sorted(host.run("docker ps --format={{.Names}}").stdout.split()) == ["held", "index"]
     host.run("docker restart index held")
     assert "/dev/nvidia1" in podman.inspect(host, f"nvidia.com/gpu={GPU}").nodes

@@ -11,6 +11,7 @@ from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.diagn
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.passes.status import status_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.units.nvidia_driver import support
 from tests.unit.lived_in.maintenance import assert_done
+from tests.unit.lived_in.system_update import publish_updates
 from tests.unit.lived_in.workstation import Workstation
 
 
@@ -32,11 +33,13 @@ def test_patch_doctor_and_status_name_the_rollout_that_ends_their_warning(host, 
     old, new = int(host.machine.library[:3]), int(host.next_branch)
     monkeypatch.setattr(support, "SUPPORTED_UNTIL", {old: "2020-06", new: "2099-01"})
     admin.converge({"nvidia-driver": {"branch": "auto", "hold": True}})
-    site.run("patch")
+    publish_updates(host, driver=False)
+    assert_done(site.run("patch"))  # the status repeats the warnings of this update
 
     for printed in reports(site):
         assert f"NVIDIA has ended driver branch {old}" in printed
         assert f"set branch to {new} on nvidia-driver, without version, and run rollout." in printed
+        assert "repository" in printed
 
     assert_done(site.run("rollout", section={"nvidia-driver": {"branch": str(new), "hold": True}}))
     for printed in reports(site):

@@ -173,6 +173,10 @@ def test_the_advice_of_converge_returns_the_nodes_that_it_has_drained_for_a_layo
     run(Walk.parse("gres pair: set mig-3g; converge"))
 
 
+def test_the_advice_to_install_newer_updates_reads_every_host():
+    run(Walk.parse("trio wide: publish; timer; uninstall; timer; next"))
+
+
 def test_a_rollback_warns_when_it_needs_dkms(capsys):
     run(Walk.parse("operator rolls-back prebuilt: update; rollout xid79@reboot"))
     assert "so DKMS builds it" in " ".join(capsys.readouterr().err.split())

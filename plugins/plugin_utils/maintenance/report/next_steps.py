@@ -132,7 +132,8 @@ class NextSteps:
     def _finished(self) -> str:
         status = repeat_with_playbook(self.argv, "status")
         if NOT_DUE in self.summary.notes:
-            command = repeat_command(self.argv, f"bcd_patch_since={format_moment(self.now)}")
+            since = format_moment(self.now + 1)  # a host that this run has read in its last second must be due too
+            command = repeat_command(self.argv, f"bcd_patch_since={since}")
             return f"no further host is due. To install newer updates now, run {command}"
         if self.selects_units:
             return f"nothing is left to do for the units and hosts of this run. To check the other units, run {status}"

@@ -115,6 +115,7 @@ RESIDUE = {
     rf"{STATE}/patch.json (finished|(system_)?patched_at|phase.idle)": "That patch is over.",
     rf"{STATE}/patch.json (installed_at|updated_at|reboots)\.": "They tell a patch from a plain reboot.",
     rf"{STATE}/patch.json (before|after|known|failed|sickness|is_ignored)\.": "Later runs judge a canary by these.",
+    rf"{STATE}/asked.json writers\S+\.gpus$": "Readers ignore a claim on an empty list that has since got entries.",
     rf"{STATE}/patch.json unfinished\.": "The status names a request whose drain the last patch has ended.",
     rf"{STATE}/patch.json left_out\.": "The status names what the last patch has left out, until the next one.",
     rf"{STATE}/pool-notes.json hosts\.\S+\.claimed_at\.": "A claim on the budget expires, and needs a sick host.",

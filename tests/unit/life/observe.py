@@ -13,6 +13,7 @@ from .inventory import DRIVER
 
 STATE = "/var/lib/bcd-hostconfig"
 BAD_DRIVER = "CUDA fails on this driver"
+LIMITS_SERVICE = "/etc/systemd/system/bcd-power-limits.service"
 ENTRY_LIMIT = 320  # watts, which only a task's entry for one GPU sets
 
 
@@ -109,7 +110,8 @@ def _sysctl(host, key, saved):
 def _effects(host):
     files = [host.text(f"/etc/modules-load.d/{name}") for name in host.names("/etc/modules-load.d")]
     effects = {f"module {module}": True for module in re.findall(r"(?m)^\w+$", "\n".join(files))}
-    if any(card.power == ENTRY_LIMIT for card in host.machine.cards):
+    # A limit that nothing replaces stays until the next boot, as the live value of a removed sysctl key does.
+    if host.text(LIMITS_SERVICE) and any(card.power == ENTRY_LIMIT for card in host.machine.cards):
         effects["entry"] = True
     return effects
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 
+from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.health.check import health_result
 from ansible_collections.bettercompute.bcd.plugins.module_utils.operations.slurm_gres.run import gres_result
 from tests.unit.fakes.gres_host import DEFAULTS
 
@@ -118,6 +119,8 @@ def do_chores(life, output):
             host.set_load(host.load)  # which ends the running work
         if "The container tenant ran on the GPUs before" in text and not host.tenant:  # it left with its hold
             life.inventory.settings[re.search(r"set (\w+): \[clients\]", text)[1]] = ["clients"]
+        if "run health with its address in bcd_health_clear" in text:
+            health_result(False, [card.pci for card in host.machine.cards if card.uuid in text])
         if "Delete its pod" in text:
             host.restart_plugin()
 

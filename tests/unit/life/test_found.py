@@ -157,6 +157,8 @@ WALKS = {
     "the advice is to remove a unit that the inventory already lacks": (
         "kubernetes: set mps; converge; omit gpu-sharing; set 595; set mig-2g; converge"
     ),
+    "a task's power limit outlasts its entry": "docker a100: remove gpu-settings; entry present; rollout; entry absent",
+    "a GPU that needs a third repair is cleared": "gres: xid 119; reset; xid 119; reset; xid 119; reset",
     "the advice drops a patch's tasks, and then repeats itself": (
         "rocky pair updates-driver: patch xid79@reboot; rollout"
     ),

@@ -92,8 +92,6 @@ PROJECTS = {
             "site.yml": imported("converge"),
         },
     ),
-}
-VARIANTS = {
     "Ansible's sample layout": Project(
         "-i staging site.yml",
         {
@@ -156,9 +154,10 @@ def run(version, project, tree, folder):
     return version.run_in_project(folder, *shlex.split(project.command))
 
 
-@pytest.mark.parametrize("name", [*PROJECTS, *(pytest.param(name, marks=pytest.mark.matrix) for name in VARIANTS)])
+@pytest.mark.sampled
+@pytest.mark.parametrize("name", PROJECTS)
 def test_the_project_runs(current, built, tmp_path, name):
-    project = {**PROJECTS, **VARIANTS}[name]
+    project = PROJECTS[name]
     tree = copy_trees(built, tmp_path / HOST)
 
     done = run(current, project, tree, tmp_path / "project")

@@ -49,8 +49,9 @@ def pair(folder, section):
     return build(folder, {"excluded": section, "allowed": section}, variables={"allowed": {"allowed": True}})
 
 
-@pytest.mark.oldest_core
-@pytest.mark.parametrize("limit", ["all", pytest.param("one-01", marks=pytest.mark.matrix)])
+@pytest.mark.parametrize(
+    "limit", [pytest.param("all", marks=pytest.mark.oldest_core), pytest.param("one-01", marks=pytest.mark.matrix)]
+)
 def test_no_playbook_runs_or_refuses_if_the_condition_is_false_for_all_hosts(tmp_path, limit):
     hosts = build(tmp_path, {"one": SYSCTL})
     played = run_site(hosts, imports(*PLAYBOOKS), *(() if limit == "all" else ("--limit", limit)))
@@ -60,7 +61,6 @@ def test_no_playbook_runs_or_refuses_if_the_condition_is_false_for_all_hosts(tmp
 
 
 @pytest.mark.matrix
-@pytest.mark.oldest_core
 def test_only_the_allowed_host_is_rebooted_and_reported(tmp_path):
     hosts = pair(tmp_path, ISOLATED)
     played = run_site(hosts, [{"import_playbook": "bettercompute.bcd.converge"}, *imports("reboot", "status")])

@@ -45,7 +45,6 @@ def play(hosts, playbook, *arguments, **more):
 
 
 @pytest.mark.matrix
-@pytest.mark.oldest_core
 def test_both_sections_take_one_request(tmp_path):
     hosts = with_spec(tmp_path, generation=1, host=SYSCTL, devices=[HOLD])
     requests, planned = play(hosts, "plan")

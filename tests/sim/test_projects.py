@@ -77,7 +77,6 @@ def converge_and_follow_the_commands(project, inventory):
 
 
 @pytest.mark.matrix
-@pytest.mark.oldest_core
 def test_misplaced_variables_stop_the_run_until_they_are_copied(tmp_path):
     project = Project(tmp_path, "inventories/production/hosts.yml", ".")
     for playbook in ("site.yml", "bettercompute.bcd.rollout"):

@@ -143,7 +143,6 @@ LEAVES: list[dict[str, Any]] = [{PLAN: options(max_disruption="reboot", fly=True
 
 
 @pytest.mark.matrix
-@pytest.mark.oldest_core
 def test_results_equal_the_module_results_key_by_key(seed: str, tmp_path: Path) -> None:
     """As root by become, and as another account; with defaults of the action group, and with differences."""
     hosts = Fleet(

@@ -227,6 +227,7 @@ def test_every_state_file_is_covered(server):
     assert in_code - {*NAMES, *WITHOUT_SAMPLE, *REWRITTEN} == others
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", WITHOUT_SAMPLE)
 def test_a_truncated_or_newer_file_without_a_sample_is_reported(server, name):
     server.assert_reported_and_kept(name, '{"version": 1, "')
@@ -239,11 +240,13 @@ def test_the_undamaged_file_is_accepted(server, name):
     assert [message for message in messages if "is not a valid state file" in message] == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", NAMES)
 def test_a_file_of_a_newer_release_is_reported(server, name):
     server.assert_reported_and_kept(name, replaced(server.original(name), ("version",), "3"), fix="Upgrade")
 
 
+@pytest.mark.sampled
 @sweep(6)
 @pytest.mark.parametrize("name", NAMES)
 def test_a_damaged_file_is_reported(server, name, stride):
@@ -259,6 +262,7 @@ def test_a_damaged_file_is_reported(server, name, stride):
         server.assert_reported_and_kept(name, content)
 
 
+@pytest.mark.sampled
 @sweep(5)
 @pytest.mark.parametrize("name", NAMES)
 def test_an_odd_value_anywhere_gives_no_traceback(server, name, stride):

@@ -137,6 +137,7 @@ def test_every_setting_is_covered() -> None:
     assert settings == {*CASES, *NO_TRACE, *ELSEWHERE}
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("setting", CASES)
 def test_a_rebuilt_host_gets_the_setting_or_a_note_names_it(setting: str) -> None:

@@ -270,6 +270,7 @@ CASES = [
 ]
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @sweep(4)
 @pytest.mark.parametrize(("strike", "between"), CASES, ids=lambda each: each.__name__)
@@ -313,6 +314,7 @@ HURT = [RECORD.format(name) for name in ("new2", "gone", "kept")] + [SPEC.format
 DAMAGE = [*((hurt, path) for hurt in (lost, garbage) for path in HURT), (lost, ENV.format("new1"))]
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @sweep(7)
 @pytest.mark.parametrize(("hurt", "path"), DAMAGE, ids=lambda each: each if isinstance(each, str) else each.__name__)

@@ -92,6 +92,7 @@ def skip_reason(host, run_job, **variables):
     return run.stats["left_out"]["gpu-01"]
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("name", [*SERVERS, *AT_WORK])
 def test_a_declared_server_is_paused_unless_someone_works_in_it(host, site, name):
     start_tree(host, {**SERVERS, **AT_WORK}[name])
@@ -107,6 +108,7 @@ def test_a_declaration_keeps_the_safeguards(host, site, kind):
     assert skip_reason(host, driver_change(site), bcd_maintenance_servers="*")
 
 
+@pytest.mark.sampled
 @each_playbook
 @pytest.mark.parametrize("given", [{}, {"bcd_maintenance_restart_workloads": False}], ids=["default", "no restarts"])
 def test_the_printed_lines_let_the_host_finish(host, site, job, given):

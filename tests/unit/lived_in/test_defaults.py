@@ -122,6 +122,7 @@ def test_a_healthy_host_finishes_and_its_servers_return(host, site, playbook, ru
     assert_works(site, before)
 
 
+@pytest.mark.sampled
 @each(JOBS)
 def test_a_job_goes_on_and_the_run_fails(host, run, start):
     start(host)

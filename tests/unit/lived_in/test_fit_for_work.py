@@ -355,6 +355,7 @@ LOSSES = {
 }
 
 
+@pytest.mark.sampled
 @on("docker")
 @pytest.mark.parametrize("message", LOSSES)
 @pytest.mark.parametrize("then", ["mended", "accepted"])

@@ -125,6 +125,7 @@ def test_it_ends_in_service_and_lasts_until_the_next_kernel(host, admin, site):
     assert host.faults() == []
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("timer", [{}, TIMER], ids=["attended", "timer"])
 @pytest.mark.parametrize("given", [{}, PATCH_DAY], ids=str)

@@ -214,6 +214,7 @@ def faults_at(words: tuple[str, ...]) -> tuple[Fault, ...]:
 PLACES = [(name, number) for name in CASES for number in range(len(calls_of(name)))]
 
 
+@pytest.mark.sampled
 @sweep(5)
 @pytest.mark.parametrize(("name", "number"), PLACES)
 def test_a_failure_at_any_call_never_reports_false_convergence(name: str, number: int, stride: int) -> None:

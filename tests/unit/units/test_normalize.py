@@ -173,6 +173,7 @@ VALUES = st.recursive(
 )
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("unit", ORDER)
 @given(data=st.data())
 def test_any_value_is_accepted_in_a_stable_form_or_refused(unit, data):

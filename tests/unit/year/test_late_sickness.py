@@ -61,6 +61,7 @@ def health_check_and_power_cycle(pool):
     pool.host.boot()
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize(
     ("fault", "cure"), [(Xid119, reset_timer), (Xid79, reset_timer), (Xid119, health_check_and_power_cycle)]
 )

@@ -79,6 +79,7 @@ def test_every_unit_has_a_drift_case() -> None:
     assert list(DRIFTS) == list(UNITS)
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("unit", DRIFTS)
 def test_drift_in_each_unit_is_repaired(unit: str) -> None:
     host = WholeHost()

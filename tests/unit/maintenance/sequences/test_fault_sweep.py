@@ -96,6 +96,7 @@ def cases():
             yield pytest.param(name, fault, 1, id=f"{name}-{fault.__name__}-whole", marks=OUTSIDE_CI)
 
 
+@pytest.mark.sampled
 @pytest.mark.safeguard
 @pytest.mark.parametrize(("name", "fault", "stride"), list(cases()))
 def test_a_fault_at_any_operation_costs_no_workload_and_the_next_run_finishes(tmp_path, name, fault, stride):

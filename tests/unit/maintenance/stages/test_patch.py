@@ -259,6 +259,7 @@ def test_only_patch_tasks_take_a_host_whose_next_kernel_lacks_the_module(tmp_pat
     assert fleet.run("reboot", **PATCH, hook=at("patch.yml", change(facts={}))).stats["rebooted"] == ["a0"]
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", SWEEP, ids=lambda fault: fault.__name__)
 @pytest.mark.parametrize(

@@ -212,6 +212,7 @@ def is_clean(host: KubeHost, outcome: Outcome, token: str) -> None:
     assert host.holds(secret) == []
 
 
+@pytest.mark.sampled
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 @pytest.mark.slow
 def test_the_failure_is_explained_and_the_next_pass_joins(case: Case) -> None:

@@ -596,6 +596,7 @@ def commands(name: str) -> list[str]:
     return [call for call in host.calls[before:] if not call.startswith(("write ", "remove ", "set "))]
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["bare", "swap", "streams", "suse"])
 @pytest.mark.parametrize("answer", [Answer(1, "", "E: broken\n"), Answer(0, "")], ids=["fails", "lies"])

@@ -387,6 +387,7 @@ def test_an_unchanged_driver_after_a_reload_asks_for_a_reboot() -> None:
 # -- killed passes
 
 
+@pytest.mark.sampled
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "machine",

@@ -182,6 +182,8 @@ FILES = {
     "/etc/modprobe.d/lab.conf": "options lab_gpus devices=0x2330\n",
     "/etc/hostname": f"{HOSTNAME}\n",
     "/etc/hosts": f"127.0.0.1 localhost\n127.0.1.1 {HOSTNAME}\n::1 localhost ip6-localhost ip6-loopback\n",
+    # On a busy machine, udev can take more than the default 90 seconds to find the network device.
+    "/etc/systemd/system.conf.d/lab.conf": "[Manager]\nDefaultDeviceTimeoutSec=900\nDefaultTimeoutStartSec=900\n",
     "/etc/systemd/system/lab-network.service": NETWORK_UNIT,
     "/etc/systemd/system/systemd-udev-trigger.service.d/lab.conf": COLDPLUG,
     "/etc/default/grub": GRUB_DEFAULTS,

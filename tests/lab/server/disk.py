@@ -31,7 +31,6 @@ FILES = {
     "/etc/initramfs-tools/modules": "".join(f"{name}\n" for name in recipe.INITRAMFS_MODULES),
     # NVIDIA's own module would compile for hours, and would not load without a GPU.
     "/etc/dkms/nvidia-current.conf": 'MAKE[0]="cp /srv/lab/modules/$kernelver/nvidia*.ko ."\n',
-    "/etc/systemd/system.conf.d/lab.conf": "[Manager]\nDefaultDeviceTimeoutSec=900\nDefaultTimeoutStartSec=900\n",
     "/etc/sudoers.d/admin": "admin ALL=(ALL) NOPASSWD: ALL\n",
 }
 INSTALL = f"""

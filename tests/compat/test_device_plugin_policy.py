@@ -19,6 +19,7 @@ def warnings(run):
     return " ".join([run.stderr, *(warning for task in run.tasks for warning in task["warnings"])])
 
 
+@pytest.mark.matrix
 def test_the_policy_installs_the_plugin_unless_the_host_declines(current, tmp_path):
     trees = current.build_fleet(tmp_path, plain="debian", declined="debian")
     own = {"plain-01": {}, "declined-01": {"bcd_device_plugin_state": "absent"}}

@@ -204,6 +204,7 @@ def test_repeated_reordered_and_dropped_protobuf_specs_on_ansible_runner(tmp_pat
         assert hosts.host("gpu").read(SWAPPINESS) == "13\n"
 
 
+@pytest.mark.matrix
 @pytest.mark.newest_core
 def test_a_rollout_applies_a_complete_spec_and_refuses_a_stale_one(tmp_path):
     hosts, switch = build(tmp_path, {"new": None, "stale": None}), ("-e", "bcd_node_spec_complete=true")

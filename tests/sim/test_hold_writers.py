@@ -108,6 +108,7 @@ def test_a_layout_fails_for_a_hold_that_stays(tmp_path):
 HALVES = {**TOOLKIT, "mig-layout": {"layout": "all-3g.40gb"}}
 
 
+@pytest.mark.matrix
 def test_one_converge_splits_a_gpu_and_moves_its_hold_to_a_slice(tmp_path):
     hosts = build(tmp_path, {"gpu": TOOLKIT}, {"gpu": PROFILES["h100"]})
     change = converge(bcd_devices_assignments=[hold("llm", {"profile": "3g.40gb"})], bcd_converge_units=HALVES)

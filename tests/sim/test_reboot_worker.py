@@ -83,6 +83,7 @@ def end(played: Played) -> dict[str, Any]:
 
 # A kill at any other place is played by tests/unit/maintenance/sequences/test_fault_sweep.py, and by
 # tests/unit/system/kubernetes/test_kube_node.py, before every change on the host and in the cluster.
+@pytest.mark.matrix
 def test_a_worker_is_drained_rebooted_and_uncordoned_although_the_run_is_killed(worker: Worker) -> None:
     worker.again()
     worker.cluster.pod("web", HOST)

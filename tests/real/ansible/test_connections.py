@@ -36,7 +36,7 @@ class Transport(NamedTuple):
 PARAMIKO = pytest.param(Transport("paramiko_ssh", "linear"), id="paramiko")
 MITOGEN = pytest.param(Transport("ssh", "mitogen_linear"), id="mitogen")
 NEWEST_CORE = pytest.param(sys.executable, id="newest")
-OLDEST_CORE = pytest.param(str(TOP / ".build/old-core/bin/python"), id="oldest", marks=pytest.mark.matrix)
+OLDEST_CORE = pytest.param(str(TOP / ".build/old-core/bin/python"), id="oldest")
 
 
 @pytest.fixture(scope="module")
@@ -105,6 +105,7 @@ def closed_port():
         yield reserved.getsockname()[1]
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize("python", [NEWEST_CORE, OLDEST_CORE])
 def test_a_dead_host_does_not_inherit_the_connection_of_the_host_before_it(tmp_path, closed_port, python):
     """The loop probes head, dead, simulated and live in this order. Only head and simulated name their connection."""

@@ -57,6 +57,7 @@ def roll_out(host, version, *options, **variables):
     return maintain(host, "rollout", *options, **change, **variables).messages
 
 
+@pytest.mark.matrix
 def test_a_labelled_server_is_restarted_unless_it_trains_and_no_proxy_is_reloaded(host):
     for name, text in {"main.py": MAIN, "train.py": TRAIN, "nginx": NGINX.replace("TEXT", "live")}.items():
         host.write(f"/site/{name}", text)

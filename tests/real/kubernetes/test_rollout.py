@@ -60,6 +60,7 @@ def tasks(path, command):
     return str(path)
 
 
+@pytest.mark.matrix
 def test_pods_get_their_gpus_back_with_the_new_driver(workers, tmp_path):
     first = workers[0]
     container = {"command": ["/bin/sh", "-c", SHOW_DRIVER], "resources": {"limits": {gpus.RESOURCE: 1}}}

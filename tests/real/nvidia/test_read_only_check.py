@@ -9,6 +9,8 @@ import json
 import shutil
 from contextlib import contextmanager
 
+import pytest
+
 from tests.hardware import comparisons, read_only
 from tests.real.nvidia import cuda_library
 from tests.real.nvidia.programs import nvidia_smi
@@ -41,6 +43,7 @@ class SimulatedMachine(read_only.Machine):
         yield 4242
 
 
+@pytest.mark.matrix
 def test_the_check_passes_changes_nothing_and_notices_a_wrong_answer(tmp_path):
     machine = SimulatedMachine(tmp_path)
     machine.host.forget_calls()

@@ -138,11 +138,8 @@ def packaged_host(tmp_path, serve, commands):
     return attach(host, manager, host.show_packages).set_up(commands), mirror
 
 
-@pytest.mark.parametrize(
-    "commands",
-    [DGX_OS_7, *(pytest.param(commands, marks=pytest.mark.matrix) for commands in (UBUNTU_FULL, SIGNED))],
-    ids=["dgx", "full", "signed"],
-)
+@pytest.mark.matrix
+@pytest.mark.parametrize("commands", [DGX_OS_7, UBUNTU_FULL, SIGNED], ids=["dgx", "full", "signed"])
 def test_apt_needs_no_mirror_for_the_pin_the_companions_or_the_components(tmp_path, serve, commands):
     host, mirror = packaged_host(tmp_path, serve, commands)
     converge(host, {"branch": "580", "hold": True})

@@ -27,12 +27,13 @@ def offer_kernel(host, flavour, release, version):
     administer(host, "apt-get update")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("flavour", "release", "version"),
     [
         ("fips", "6.8.0-{}-fips", "6.8.0-{}.1+fips1"),
-        pytest.param("6.12-amd64", "6.12.{}+deb12-amd64", "6.12.{}-1~deb12u1", marks=pytest.mark.matrix),
-        pytest.param("nvidia-64k-hwe-24.04", "6.17.0-1{}-nvidia-64k", "6.17.0-1{}.1", marks=pytest.mark.matrix),
+        ("6.12-amd64", "6.12.{}+deb12-amd64", "6.12.{}-1~deb12u1"),
+        ("nvidia-64k-hwe-24.04", "6.17.0-1{}-nvidia-64k", "6.17.0-1{}.1"),
     ],
 )
 def test_the_host_converges_and_its_next_kernel_has_the_driver(tmp_path, flavour, release, version):

@@ -60,6 +60,7 @@ def install_nvlink_and_cuda(host):
     assert before < set(host.packages)
 
 
+@pytest.mark.matrix
 def test_a_bare_host_follows_the_priority_of_nvidias_source_and_can_add_nvlink(stock):
     host = stock("ubuntu").host
     add_nvidias_source(host, 600)

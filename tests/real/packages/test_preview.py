@@ -40,7 +40,7 @@ def install_package(host, name, version="", check=False, **terms):
     return outcome
 
 
-@on("el10", "ubuntu", matrix=["sles", "solver3", "fedora"])
+@on("ubuntu", matrix=["el10", "sles", "solver3", "fedora"])
 def test_the_plan_names_all_that_a_transaction_does(host):
     old, new = VERSIONS
     said = f"The {host.real.name} transaction"

@@ -57,15 +57,16 @@ def in_service(make_site, settings, secure_boot=False):
     return site
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("settings", "secure_boot"),
     [
         pytest.param({"branch": "580"}, True, id="prebuilt"),
-        pytest.param({"branch": "580"}, False, id="dkms", marks=matrix),
-        pytest.param({"branch": "580", "hold": True}, True, id="prebuilt, held", marks=matrix),
-        pytest.param({"branch": "580", "hold": True}, False, id="dkms, held", marks=matrix),
-        pytest.param({"branch": "auto", "hold": True}, True, id="prebuilt, auto", marks=matrix),
-        pytest.param({"branch": "auto", "hold": True}, False, id="dkms, auto", marks=matrix),
+        pytest.param({"branch": "580"}, False, id="dkms"),
+        pytest.param({"branch": "580", "hold": True}, True, id="prebuilt, held"),
+        pytest.param({"branch": "580", "hold": True}, False, id="dkms, held"),
+        pytest.param({"branch": "auto", "hold": True}, True, id="prebuilt, auto"),
+        pytest.param({"branch": "auto", "hold": True}, False, id="dkms, auto"),
     ],
 )
 def test_a_working_driver_stays_until_the_advised_rollout(make_site, settings, secure_boot):

@@ -28,10 +28,6 @@ AUTO = {"branch": "auto", "hold": True}
 PREFERENCES = "/etc/apt/preferences.d/site"
 
 
-def matrix(*values):
-    return pytest.param(*values, marks=pytest.mark.matrix)
-
-
 def prefer(version, priority=1001):
     text = f"Package: *nvidia*\nPin: version {version}*\nPin-Priority: {priority}\n"
     return lambda site: site.manager.write(PREFERENCES, text)
@@ -59,17 +55,18 @@ def choice_of(manager):
     return manager.read("/etc/dnf/modules.d/nvidia-driver.module")
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("source", "choose", "driver", "fix"),
     [
         ("nvidia", run("apt-get -y install nvidia-driver-pinning-570"), f"{EARLIER} open", ""),
-        matrix("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
-        matrix("nvidia", run(f"apt-get -y install nvidia-driver-pinning-{OWN}"), f"{OWN} open", ""),
-        matrix("ubuntu", prefer("580.95"), f"{OWN} open", "/etc/apt/preferences.d"),
-        matrix("ubuntu", prefer("595", -1), f"{NEWER} open", "negative pin"),
-        matrix("el10", lock(f"nvidia-driver-cuda-3:{OWN}-1.el9"), f"{OWN} open", "versionlock"),
-        matrix("el10", lock("--raw *nvidia*580*"), f"{NEWER} open", "versionlock"),
-        matrix("el9", run("dnf -y module enable nvidia-driver:open-dkms"), f"{NEWER} open", ""),
+        ("el9", run("dnf -y module enable nvidia-driver:570-dkms"), f"{EARLIER} proprietary", ""),
+        ("nvidia", run(f"apt-get -y install nvidia-driver-pinning-{OWN}"), f"{OWN} open", ""),
+        ("ubuntu", prefer("580.95"), f"{OWN} open", "/etc/apt/preferences.d"),
+        ("ubuntu", prefer("595", -1), f"{NEWER} open", "negative pin"),
+        ("el10", lock(f"nvidia-driver-cuda-3:{OWN}-1.el9"), f"{OWN} open", "versionlock"),
+        ("el10", lock("--raw *nvidia*580*"), f"{NEWER} open", "versionlock"),
+        ("el9", run("dnf -y module enable nvidia-driver:open-dkms"), f"{NEWER} open", ""),
     ],
 )
 def test_a_bare_host_gets_the_driver_that_its_site_chose(tmp_path, monkeypatch, source, choose, driver, fix):
@@ -229,14 +226,15 @@ def test_the_managed_source_stays_off_and_patch_names_it(tmp_path, distribution)
     assert patch(host)["versions"]["driver"] == NEWER
 
 
+@pytest.mark.matrix
 @pytest.mark.parametrize(
     ("source", "libraries"),
     [
         ("ubuntu", {"libnvidia-compute-580-server", "nvidia-utils-580-server"}),
-        matrix("nvidia", {"libnvidia-compute-580"}),
-        matrix("debian", {"libcuda1", "libnvidia-ml1", "nvidia-smi"}),
-        matrix("el9", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
-        matrix("el10", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
+        ("nvidia", {"libnvidia-compute-580"}),
+        ("debian", {"libcuda1", "libnvidia-ml1", "nvidia-smi"}),
+        ("el9", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
+        ("el10", {"nvidia-driver-cuda-libs", "libnvidia-ml"}),
     ],
 )
 def test_an_lxc_guest_gets_and_keeps_the_libraries_of_the_hypervisors_driver(tmp_path, monkeypatch, source, libraries):

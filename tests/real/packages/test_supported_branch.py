@@ -24,7 +24,8 @@ def matrix(*values):
     return [pytest.param(value, marks=pytest.mark.matrix) for value in values]
 
 
-@pytest.mark.parametrize("source", ["el9", *matrix("ubuntu", "debian", "nvidia", "el10")])
+@pytest.mark.matrix
+@pytest.mark.parametrize("source", ["el9", "ubuntu", "debian", "nvidia", "el10"])
 def test_no_feature_branch_ending_branch_or_card_for_the_console_decides(tmp_path, monkeypatch, source):
     site = Site(tmp_path / "manager", source, monkeypatch)
     plug(site.host, "0000:01:00.0", A100)

@@ -107,7 +107,8 @@ def assert_patched(run):
     assert run.stats["not_patched"] == {}
 
 
-@pytest.mark.parametrize("name", ["ubuntu", pytest.param("rocky", marks=pytest.mark.matrix)])
+@pytest.mark.matrix
+@pytest.mark.parametrize("name", ["ubuntu", "rocky"])
 def test_the_way_on_from_a_kernel_for_which_the_driver_does_not_build(site, name):
     host = site.host
     host.break_builds(kernel_of(name, 12))

@@ -230,9 +230,8 @@ def test_a_kernel_that_is_locked_with_its_prebuilt_module_becomes_overdue(make_s
     assert left_out(host) == {}
 
 
-@pytest.mark.parametrize(
-    "name", ["debian", *(pytest.param(name, marks=pytest.mark.matrix) for name in ("ubuntu", "rocky"))]
-)
+@pytest.mark.matrix
+@pytest.mark.parametrize("name", ["debian", "ubuntu", "rocky"])
 def test_the_advice_leads_from_a_bad_driver_to_the_good_one_and_on_to_the_fixed_one(make_site, name):
     site = make_site(name)
     host = site.host

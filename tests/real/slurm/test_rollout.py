@@ -77,6 +77,7 @@ def test_a_long_job_delays_no_other_node(cluster):
         busy.finish(busy.submit("--gres=gpu:1"))
 
 
+@pytest.mark.matrix
 def test_a_job_outlasts_the_first_run_and_the_second_finishes_the_node(cluster):
     busy, drained = cluster.nodes
     job = busy.submit("--gres=gpu:1")

@@ -38,9 +38,8 @@ def violations(kind, planned, months=3, **variables):
     return pool.judge.violations
 
 
-@pytest.mark.parametrize(
-    "kind", ["slurm", *(pytest.param(kind, marks=pytest.mark.matrix) for kind in ("kubernetes", "docker"))]
-)
+@pytest.mark.matrix
+@pytest.mark.parametrize("kind", QUARTERS)
 def test_the_properties_hold(kind):
     assert violations(kind, QUARTERS[kind]()) == {}
 

@@ -288,7 +288,7 @@ bugfixes:
     Signed specs - the play in ``SECURITY.md`` replaced a driver under a running job. Add ``bcd_converge_spare_driver:
     true`` to your copy.
   - >-
-    gpu_settings - a run that no longer listed a power limit did not say that the GPU keeps it until the next boot.
+    gpu_settings - a run that no longer listed a power limit did not say that the GPU keeps it.
   - >-
     nvidia_driver - if one mirror had both the distribution's packages and ``repository``, a system upgrade replaced the
     distribution's driver with NVIDIA's.

@@ -35,8 +35,8 @@ def _quick_cases(function, cases):
 
 
 def spread_sample(cases):
-    """Return the square root of the cases, evenly spread from the first to the last: 1 of 2, or 10 of 100."""
+    """Return the square root of the cases, evenly spread from the first to the last: 2 of 3, or 10 of 100."""
+    if len(cases) <= 2:
+        return cases
     size = round(math.sqrt(len(cases)))
-    if size == 1:
-        return cases[:1]
     return [cases[number * (len(cases) - 1) // (size - 1)] for number in range(size)]

@@ -57,7 +57,7 @@ def in_service(make_site, settings, secure_boot=False):
     return site
 
 
-@pytest.mark.matrix
+@matrix
 @pytest.mark.parametrize(
     ("settings", "secure_boot"),
     [

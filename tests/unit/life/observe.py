@@ -21,7 +21,8 @@ class Snapshot(NamedTuple):
     """`units` has what each unit controls. `applied` is the text of the file that lists the managed units.
 
     `managed` has those units, and the sysctl keys and the holds that are in bcd's files. `values` has each of them
-    with its value or True, and also the modules that a boot loads, and "entry" while a GPU has ENTRY_LIMIT.
+    with its value or True, and also the modules that a boot loads, and "entry" while a GPU has ENTRY_LIMIT and bcd
+    still manages a power limit.
     """
 
     is_out: bool

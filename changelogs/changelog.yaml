@@ -2881,8 +2881,6 @@ releases:
           a new device, each waited for the other in every run.
         - converge playbook - it said nothing about a unit that had been deleted from
           the inventory. It now names the unit, and how to remove it.
-        - gpu_settings - a run that no longer listed a power limit did not say that
-          the GPU keeps it.
         - gpu_verify module - a GPU that failed before its test, because it or its
           processes could not be read, also failed the check ``counts`` with "CUDA
           found 0 of the 1 GPU(s) tested". It still fails, and now counts as ``not_tested``.

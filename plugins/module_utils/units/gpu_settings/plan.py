@@ -75,9 +75,6 @@ class State(NamedTuple):
 def plan(settings: Settings, observed: State, history: History) -> Plan:
     """Validate the settings against every GPU that responds, then plan each GPU in its own step group."""
     builder = PlanBuilder()
-    earlier = check(dict(history.applied.get(UNIT, {})))
-    if _leaves_a_limit(settings, earlier, observed):
-        builder.advise("A power limit that is no longer listed stays in place until the driver is reloaded.")
     if settings.is_empty:
         _plan_service(builder, observed, ())
         return builder.plan()
@@ -87,7 +84,7 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
             "unit."
         )
     _validate(settings, observed)
-    _refuse_hidden_values(settings, earlier, observed)
+    _refuse_hidden_values(settings, observed, history)
     selects = tuple(entry.select for entry in settings.gpus)
     values = [(entry.watts, entry.ecc) for entry in settings.gpus]
     report_unused_entries(builder, UNIT, selects, [each.gpu for each in observed.gpus], observed.taken, values)
@@ -108,12 +105,6 @@ def plan(settings: Settings, observed: State, history: History) -> Plan:
     _plan_service(builder, observed, _boot_commands(settings, [each.gpu for each in limited], persists))
     _report_site_limits(builder, observed.site_commands, {str(settings.of(gpu).watts) for gpu, _readings in limited})
     return builder.plan()
-
-
-def _leaves_a_limit(settings: Settings, earlier: Settings, observed: State) -> bool:
-    if settings.is_empty:  # no GPU was probed
-        return bool(earlier.watts) or any(entry.watts for entry in earlier.gpus)
-    return any(earlier.of(gpu).watts and not settings.of(gpu).watts for gpu, _readings in observed.gpus)
 
 
 def _without_persistence(gpus: list[ObservedGpu]) -> list[Gpu]:
@@ -203,11 +194,12 @@ def _validate(settings: Settings, observed: State) -> None:
         raise Refused(f"{UNIT}: {' '.join(problems)}")
 
 
-def _refuse_hidden_values(settings: Settings, earlier: Settings, observed: State) -> None:
+def _refuse_hidden_values(settings: Settings, observed: State, history: History) -> None:
     """Raise Refused if a new entry takes a GPU from an entry that stays, and omits one of its settings.
 
     A second task's entry would otherwise undo the first task's for that GPU.
     """
+    earlier = check(dict(history.applied.get(UNIT, {})))
     for gpu, _readings in observed.gpus:
         old = earlier.override_of(gpu)
         new = settings.override_of(gpu)

@@ -34,7 +34,6 @@ NO_DRIVER = (
     "NVIDIA-SMI has failed because it couldn't communicate with the NVIDIA driver. Make sure that the latest NVIDIA "
     "driver is installed and running.\n\n"
 )
-LIMIT_STAYS = "A power limit that is no longer listed stays in place until the driver is reloaded."
 
 
 def host_of(*cards: dict[str, str]) -> tuple[FakeHost, Cards]:
@@ -417,18 +416,6 @@ def test_removal_undoes_nothing_and_reports_it() -> None:
     assert values(gpus, "power.limit") == ["500.00"]
     assert len(host.asked) == asked
     assert outcome.notes == ("Power limits stay in place until the driver is reloaded. ECC modes are unchanged.",)
-
-
-@pytest.mark.parametrize(
-    ("later", "limit", "is_said"),
-    [({"gpus": []}, "400.00", True), ({"ecc": True}, "400.00", True), ({"powerLimitWatts": 500}, "500.00", False)],
-)
-def test_a_run_that_drops_a_limit_says_once_that_it_stays(later, limit, is_said) -> None:
-    host, gpus = host_of(card(0))
-    converge_unit(UNIT, host, {"gpus": [{"select": {"index": 0}, "powerLimitWatts": 400}]})
-    assert (LIMIT_STAYS in converge_unit(UNIT, host, later).notes) is is_said
-    assert values(gpus, "power.limit") == [limit]
-    assert LIMIT_STAYS not in converge_unit(UNIT, host, later).notes
 
 
 def test_effects_name_the_query_of_the_probe() -> None:
